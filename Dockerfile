@@ -2,8 +2,8 @@
 #
 #   docker build -t ovnswap .
 #
-# BASE must be a Debian or Ubuntu image with Python 3.11 or later, including the venv module.
-ARG BASE=python:3.13-slim-trixie
+# BASE must be a Debian or Ubuntu image with Python 3.15 or later, including the venv module.
+ARG BASE=python:3.15-slim-trixie
 
 FROM ${BASE} AS build
 RUN python3 -m venv /opt/ovnswap

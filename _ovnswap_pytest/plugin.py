@@ -284,7 +284,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     if not (backend_of(item) or uses_seed(item)):
         return (yield)
     from harness.report import pytest_summary

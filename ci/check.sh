@@ -11,7 +11,7 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate first-round rehearsals workflow sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
+NIGHTLY_PARTS=(lint compiled gate first-round rehearsals workflow sim ovsdb coverage other-ovs libraries api-servers install one-file kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
 OWN_PARTS="needs_compiled or needs_full_budget or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
@@ -297,7 +297,7 @@ nightly_install() {
   stage "installation from a Git URL" ci/release/check-install.sh "git+file://localhost$PWD" # Older pip releases require a host.
   prepare "sdist and pure wheel" ci/release/pure.sh $dist || return 0
   stage "installation from the pure wheel" ci/release/check-install.sh $dist/*-any.whl
-  [ -n "${WHEEL:-}" ] || prepare "compiled wheel" ci/release/compiled.sh 3.12 $dist $dist/*.tar.gz || return 0
+  [ -n "${WHEEL:-}" ] || prepare "compiled wheel" ci/release/compiled.sh 3.15 $dist $dist/*.tar.gz || return 0
   stage "installation from the compiled wheel" ci/release/check-install.sh "${WHEEL:-$(echo $dist/*-manylinux*.whl)}"
 }
 
@@ -307,10 +307,6 @@ nightly_one_file() {
   system_packages && prepare "one-file build" ci/one-file/build.sh || return 0
   has kubectl || api_server
   stage "one-file smoke test" .venv/bin/ovnswap lab --speed 5 -- ci/one-file/smoke.sh "dist/ovnswap-$(uname -m)"
-}
-
-nightly_lowest() {
-  stage "lowest dependency versions" ci/lowest-versions.sh
 }
 
 nightly_kind() {

@@ -40,7 +40,7 @@ def manifest(version: str, url: str, digest: str) -> dict[str, object]:
             "version": f"v{version}",
             "shortDescription": "Replace an ovn-central node of Kube-OVN",
             "description": "Diagnose Kube-OVN's databases, and plan and apply the replacement of a node.\n",
-            "caveats": "Requires Python 3.11 or newer. The first run installs the other dependencies.\n",
+            "caveats": "Requires Python 3.15 or newer. The first run installs the other dependencies.\n",
             "platforms": [{"selector": systems, "uri": url, "sha256": digest, "bin": "kubectl-ovnswap"}],
         },
     }

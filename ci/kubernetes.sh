@@ -46,6 +46,6 @@ done
 if command -v go >/dev/null && [ ! -x "$INSTALL_DIR/clients/go/members" ]; then
   install -D -m 644 "$(dirname "$0")/../tests/data/controllers/members.go" "$INSTALL_DIR/clients/go/members.go"
   cd "$INSTALL_DIR/clients/go"
-  printf 'module members\nrequire k8s.io/client-go v0.34.3\n' >go.mod
+  printf 'module members\ngo 1.27\nrequire k8s.io/client-go v0.38.0\n' >go.mod
   go mod tidy && CGO_ENABLED=0 go build
 fi

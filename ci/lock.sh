@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 if [ ! -x .make/uv/bin/uv ]; then
   .venv/bin/python -m pip install --quiet --disable-pip-version-check --upgrade --target .make/uv uv
 fi
-options=(--quiet --universal --python .venv/bin/python --python-version 3.11 --all-extras --no-annotate)
+options=(--quiet --universal --python .venv/bin/python --python-version 3.15 --all-extras --no-annotate)
 [ "${UPGRADE:-}" != 1 ] || options+=(--upgrade)
 .make/uv/bin/uv pip compile "${options[@]}" --custom-compile-command "make lock" --output-file ci/constraints.txt \
   pyproject.toml ci/requirements-nightly.txt

@@ -96,7 +96,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
     """Choose the sample before ``--tier``, ``-m`` and ``-k`` apply, so that they cannot change it."""
     omitted = find_outside_sample(config, items)
     yield

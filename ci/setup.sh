@@ -100,12 +100,11 @@ ensure_test_programs() {
   ensure_promtool || [ "${OVN_ALLOW_SKIPS:-}" = 1 ]
 }
 
-# Print the path of a Python 3.11 or newer that can create a venv. Prefer the distribution's build, because pyenv
-# builds are not optimized by default and run the simulator about a third slower.
+# Print the path of a Python 3.15 or newer that can create a venv.
 find_python() {
   local name
-  for name in ${PYTHON:+"$PYTHON"} /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11; do
-    if has "$name" && "$name" -c 'import sys, ensurepip, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+  for name in ${PYTHON:+"$PYTHON"} python3 python3.15; do
+    if has "$name" && "$name" -c 'import sys, ensurepip, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then
       command -v "$name"
       return
     fi
@@ -121,18 +120,17 @@ ensure_venv() {
   if [ "$(cat "$directory/.inputs" 2>/dev/null)" = "$inputs" ] && "$directory/bin/python" -c '' 2>/dev/null; then
     return
   fi
-  if ! find_python >/dev/null && can_install; then
-    say "installing python3-venv"
-    apt_install python3-venv || true
-  fi
   if ! python=$(find_python); then
-    say "no usable Python found (3.11 or newer with the venv module is required) -> sudo apt-get install python3-venv"
+    say "no usable Python found (3.15 or newer with the venv module is required) -> install it, or set PYTHON to its path"
     exit 1
   fi
   say "[1/3] creating $directory with $("$python" --version)"
   rm -f "$directory/.inputs"
-  # An interrupted run can leave a directory without a working pip.
-  "$directory/bin/python" -m pip --version >/dev/null 2>&1 || "$python" -m venv --clear "$directory"
+  # The directory can belong to another version of Python, or lack a working pip after an interrupted run.
+  if [ "$("$directory/bin/python" --version 2>&1)" != "$("$python" --version)" ] ||
+    ! "$directory/bin/python" -m pip --version >/dev/null 2>&1; then
+    "$python" -m venv --clear "$directory"
+  fi
   say "[2/3] installing the Python packages"
   with_progress .make/pip.log '^(Collecting [A-Za-z0-9._-]+|Installing collected packages)' \
     "$directory/bin/python" -u -m pip install --disable-pip-version-check --no-compile -c ci/constraints.txt "$@"

@@ -141,7 +141,7 @@ def read_changed_files(config: pytest.Config) -> list[str]:
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
     """Choose the cases before ``-m`` and ``-k`` apply, so that they cannot change the selection.
 
     This wrapper finishes before that of ``ci.sampling``, which then counts only the cases that run.

@@ -35,7 +35,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, TypeAlias
+from typing import Any
 
 from fake_kube.profile import KubeOvnProfile, ScriptGeneration
 from fake_kube.runtime import Clock, Timer
@@ -284,7 +284,7 @@ class Serve:
     """A request to run the leader checker in the foreground. It completes, ending the script, if the checker exits."""
 
 
-Request: TypeAlias = (
+type Request = (
     InspectFile
     | QueryLeader
     | QueryClusterIds
@@ -306,7 +306,7 @@ Request: TypeAlias = (
     | SleepFor
     | Serve
 )
-ScriptCoroutine: TypeAlias = Generator[Request, Any, int]
+type ScriptCoroutine = Generator[Request, Any, int]
 
 
 LOOKUP_ATTEMPTS = 7
@@ -355,7 +355,7 @@ def in_node_ips(node_ips: str, own: str, *, exact: bool) -> bool:
 
 def _start_clustered(
     node_ips: str, own_address: str, profile: KubeOvnProfile, env: Mapping[str, str]
-) -> Generator[Request, Any, None]:
+) -> Generator[Request, Any]:
     if not in_node_ips(node_ips, own_address, exact=profile.gate_exact):
         yield Print(f"ERROR! host ip {own_address} not in env NODE_IPS {node_ips}")
         raise _Exit
@@ -380,7 +380,7 @@ def _start_clustered(
         raise _Exit
 
 
-def _exit_on_error(error: str) -> Generator[Request, Any, None]:
+def _exit_on_error(error: str) -> Generator[Request, Any]:
     if error:
         yield Print(error)
         raise _Exit
@@ -449,7 +449,7 @@ def _prepare_database_file(db: str, remote: str | None) -> Generator[Request, An
 # -- pre_start: handle a missing or damaged file before any server starts -------------------------------------------
 
 
-def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Generator[Request, Any, None]:
+def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Generator[Request, Any]:
     state: FileInspection = yield InspectFile(db)
     missing = state.kind is FileKind.MISSING
     if profile.rejects_unclustered_file and state.kind in (FileKind.GARBAGE, FileKind.STANDALONE):
@@ -471,7 +471,7 @@ def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Gen
         yield from _repair_database_file(db, state, others, profile)
 
 
-def _purge_unjoined_file(db: str, state: FileInspection, profile: KubeOvnProfile) -> Generator[Request, Any, None]:
+def _purge_unjoined_file(db: str, state: FileInspection, profile: KubeOvnProfile) -> Generator[Request, Any]:
     """Remove the database file of a server that has not finished joining the cluster within the release's time limit.
 
     The server then joins again with a new server ID. The old ID may also be saved in a header file (``.hdr``). Newer
@@ -491,7 +491,7 @@ def _purge_unjoined_file(db: str, state: FileInspection, profile: KubeOvnProfile
 
 def _repair_database_file(
     db: str, state: FileInspection, others: tuple[str, ...], profile: KubeOvnProfile
-) -> Generator[Request, Any, None]:
+) -> Generator[Request, Any]:
     """Repair a database file that failed ``ovsdb-tool check-cluster``.
 
     If that is not possible, replace it with an empty file that rejoins the cluster with the same server ID.
@@ -525,7 +525,7 @@ def _repair_database_file(
 
 def _restore_from_header(
     db: str, header: RaftHeaderFile, others: tuple[str, ...], profile: KubeOvnProfile
-) -> Generator[Request, Any, None]:
+) -> Generator[Request, Any]:
     """Try to re-create a missing database file with the cluster ID and server ID from its header file (``.hdr``)."""
     if profile.generation is ScriptGeneration.HEADER:
         if others:  # If NODE_IPS has no other address, the script ignores the header and bootstraps an empty cluster.

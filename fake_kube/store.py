@@ -9,13 +9,13 @@ from __future__ import annotations
 import json
 from collections import deque
 from collections.abc import Callable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from fake_kube import api_errors, ownership, patches, resources, selectors
 from fake_kube.objects import Object, format_timestamp, uid
 from fake_kube.resources import RESOURCES, Resource
 
-Objects: TypeAlias = list[Object]
+type Objects = list[Object]
 
 MAX_RETAINED_EVENTS = 5000
 """The number of changes retained for watches. A client that is further behind gets 410 Gone and must relist."""
@@ -73,7 +73,7 @@ class WatchEvent(NamedTuple):
     before: Object | None
 
 
-WatchEvents: TypeAlias = list[WatchEvent]
+type WatchEvents = list[WatchEvent]
 
 
 def key_of(item: Object) -> ObjectKey:

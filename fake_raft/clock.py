@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from heapq import heappop, heappush
-from typing import Any, TypeAlias
+from typing import Any
 
-ScheduledCallback: TypeAlias = tuple[int, int, Callable[[Any], object], Any]
+type ScheduledCallback = tuple[int, int, Callable[[Any], object], Any]
 """A tuple of time, sequence number, function and argument. There is exactly one argument, because that is fastest."""
 
 

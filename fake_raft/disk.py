@@ -9,7 +9,7 @@ sync.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from fake_raft.messages import Entry, Servers
 
@@ -51,7 +51,7 @@ class NoteRecord(NamedTuple):
     comment: str | None = None
 
 
-Record: TypeAlias = TermRecord | EntryRecord | CommitRecord | LeaderRecord | NoteRecord
+type Record = TermRecord | EntryRecord | CommitRecord | LeaderRecord | NoteRecord
 RECORD_TYPES = frozenset((TermRecord, EntryRecord, CommitRecord, LeaderRecord, NoteRecord))
 
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from fake_raft.file_data import Json, Schema, compact_json, marker_transaction
 
-Row: TypeAlias = dict[str, Any]
+type Row = dict[str, Any]
 NON_TABLE_KEYS = ("_comment", "_date", "_is_diff")
 NO_UUID = ["uuid", "00000000-0000-0000-0000-000000000000"]
 DEFAULT_VALUES_BY_TYPE: dict[str, Any] = {"integer": 0, "real": 0.0, "boolean": False, "string": "", "uuid": NO_UUID}
@@ -50,7 +50,7 @@ class DatabaseContents:
     def _apply_table_changes(self, table: str, changes: dict[str, Row | None], *, diff: bool) -> None:
         try:
             columns = self.schema["tables"][table]["columns"]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise NotReplayable(f"table {table} not found in the schema") from None
         rows = self.tables.setdefault(table, {})
         for uuid, change in changes.items():

@@ -86,7 +86,7 @@ def parse_marker(text: str) -> str | None:
         table, row = next(iter(changes.items()))
         column, marker = next(iter(next(iter(row.values())).items()))
         return marker if marker_transaction(marker, table, column) == text else None
-    except (ValueError, TypeError, AttributeError, StopIteration):
+    except ValueError, TypeError, AttributeError, StopIteration:
         return None
 
 
@@ -112,5 +112,5 @@ def parse_snapshot_markers(text: str) -> tuple[str, ...] | None:
         column = cells[0][0] if cells else ""
         markers = tuple(marker for _, marker in cells)
         return markers if compact_json([schema, marker_tables(markers, table, column)]) == text else None
-    except (ValueError, TypeError, AttributeError, KeyError, StopIteration):
+    except ValueError, TypeError, AttributeError, KeyError, StopIteration:
         return None

@@ -6,7 +6,7 @@ import json
 import re
 import uuid
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, NoteRecord, Record, TermRecord
 from fake_raft.file_contents import NotReplayable, replay
@@ -26,7 +26,7 @@ COMMAND_UUID_NAMESPACE = uuid.UUID("6f766e73-7761-5000-8000-66616b656964")
 UUID_PATTERN = re.compile(r"[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}")
 ADDRESS_PATTERN = re.compile(r"unix:.|(tcp|ssl):(\[[^\]]+\]|[^:]+):\d+$")
 
-JsonMembers: TypeAlias = dict[str, tuple[Any, str]]
+type JsonMembers = dict[str, tuple[Any, str]]
 """The members of a JSON record: name -> (value, source text)."""
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Servers: TypeAlias = dict[str, str]
+type Servers = dict[str, str]
 """A configuration: server ID -> address, oldest member first. It is never modified in place."""
 
 
@@ -113,7 +113,7 @@ class ExecuteReply(NamedTuple):
     status: str
 
 
-Message: TypeAlias = (
+type Message = (
     Hello
     | AppendRequest
     | AppendReply

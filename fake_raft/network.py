@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from fake_raft.clock import VirtualClock
 from fake_raft.link_delays import LinkFaults
@@ -73,10 +73,10 @@ class NetworkProcess(Protocol):
     def idle_state(self) -> State | None: ...
 
 
-StreamItem: TypeAlias = tuple[Envelope, Message] | None
+type StreamItem = tuple[Envelope, Message] | None
 """An item on a stream: a message, or None for the end of the stream."""
 
-MessageInFlight: TypeAlias = "tuple[ConnectionEnd, Envelope, Message]"
+type MessageInFlight = "tuple[ConnectionEnd, Envelope, Message]"
 """A message in flight, with the connection end that sent it."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeAlias, cast
+from typing import Any, NamedTuple, cast
 
 from fake_raft.backlog import Backlog
 from fake_raft.clients import CommitCallback, Transactions
@@ -74,7 +74,7 @@ class ProcessStopped(NamedTuple):
     vote: str | None
 
 
-Journal: TypeAlias = "list[tuple[int, Process, Record | Rewrite | ProcessStarted | ProcessStopped]]"
+type Journal = "list[tuple[int, Process, Record | Rewrite | ProcessStarted | ProcessStopped]]"
 """The file writes, starts and stops of all processes, with their times in microseconds. The invariants check it."""
 
 

@@ -7,7 +7,7 @@ Times are in milliseconds. Sources: ovsdb/raft.c and fake_raft/README.md.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from fake_raft import commands, elections, links, membership, replication
 from fake_raft.disk import Disk
@@ -83,8 +83,8 @@ class ConnectionDown(NamedTuple):
     connection: int
 
 
-Event: TypeAlias = Tick | ElectionTimerArmed | ConnectionAccepted | ConnectionUp | ConnectionDown
-Reply: TypeAlias = tuple[int, str]
+type Event = Tick | ElectionTimerArmed | ConnectionAccepted | ConnectionUp | ConnectionDown
+type Reply = tuple[int, str]
 
 TERM_CHECKED_MESSAGES = frozenset((AppendReply, VoteReply, InstallSnapshot, InstallSnapshotReply, BecomeLeader))
 """Message types that are dropped if their term is stale, and that advance the server's term if theirs is later.

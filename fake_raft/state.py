@@ -5,7 +5,7 @@ This module uses no clock, randomness or I/O.
 
 from __future__ import annotations
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from fake_raft.disk import EntryRecord, Header, Record, TermRecord
 from fake_raft.hash_order import bucket_order
@@ -44,7 +44,7 @@ class Rewrite(NamedTuple):
     records: list[Record]
 
 
-Send: TypeAlias = tuple[int, Envelope, Message, bool]
+type Send = tuple[int, Envelope, Message, bool]
 """An effect that sends a message: connection number, envelope, message, and whether the message is routine.
 
 A routine message is a repeated heartbeat or its reply. This is a plain tuple for speed, because almost every event
@@ -111,7 +111,7 @@ class ServerCrashed(NamedTuple):
     text: str
 
 
-Effect: TypeAlias = (
+type Effect = (
     Record
     | Sync
     | Rewrite

@@ -7,7 +7,6 @@ own scenarios can use it too.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import pytest
 
@@ -59,7 +58,6 @@ __all__ = [
     "wait_until_healthy",
 ]
 
-T = TypeVar("T")
 
 NOT_IN_DEFAULT_KIND_RUN = pytest.mark.further(unless_named=True)
 """Marker for scenarios that run on kind only if the command line names their file, or with ``--ovn-all``.
@@ -68,7 +66,7 @@ The nightly run names every file.
 """
 
 
-def mainly(primary: T, values: Iterable[T]) -> list[object]:
+def mainly[T](primary: T, values: Iterable[T]) -> list[object]:
     """Return ``values`` for ``parametrize``, with every value except the first argument marked ``further``.
 
     Backends on which a scenario takes minutes skip the marked values, unless ``--ovn-all`` is given.

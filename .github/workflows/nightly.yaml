@@ -13,15 +13,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, compiled, gate, first-round, rehearsals, workflow, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file, lowest]
+        part: [lint, compiled, gate, first-round, rehearsals, workflow, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file]
     runs-on: ubuntu-24.04
     # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
-    container: {image: "debian:12", options: --privileged --init}
+    container: {image: "python:3.15-slim-bookworm", options: --privileged --init}
     timeout-minutes: 350
     steps:
       - run: >-
           apt-get update && apt-get install -y --no-install-recommends bubblewrap ca-certificates g++ git make procps
-          python3-dev python3-venv
       # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # The checkout belongs to the runner's user, but this job runs as root. A clone of it checks the .git directory.
@@ -45,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: make venv
       - run: >-
           .venv/bin/pytest scenarios -n 4 --tier nightly --timeout 0 --ovn-require-backend sim --ovn-report out/search
@@ -63,7 +62,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: make nightly-${{ matrix.part }}
       - if: always()
         uses: actions/upload-artifact@v7
@@ -79,7 +78,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: pip install -c ci/constraints.txt -e '.[test,kind]'
       - run: sudo modprobe openvswitch
       # Both charts are published for each release. Only chart v1's repository has an index that names the latest one.
@@ -101,7 +100,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: pip install -c ci/constraints.txt -e '.[kind]'
       - run: sudo modprobe openvswitch
       - run: sudo rm "$(command -v kind)" # This also tests the download of kind and its pinned checksum.

@@ -9,10 +9,10 @@ jobs:
   test-all:
     runs-on: ubuntu-24.04
     # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
-    container: {image: "debian:12", options: --privileged --init}
+    container: {image: "python:3.15-slim-bookworm", options: --privileged --init}
     timeout-minutes: 90
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends bubblewrap ca-certificates git make procps python3-venv
+      - run: apt-get update && apt-get install -y --no-install-recommends bubblewrap ca-certificates git make procps
       # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # The checkout belongs to the runner's user, but this job runs as root. A clone of it checks the .git directory.
@@ -31,7 +31,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: ci/on-kind.sh --removal .make/reports/kind
       - if: always()
         uses: actions/upload-artifact@v7
@@ -47,7 +47,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: make venv
       - run: >-
           .venv/bin/ovnswap gate guarded --time-budget 30m --corpus scenarios/corpus

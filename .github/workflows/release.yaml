@@ -20,7 +20,7 @@ jobs:
       - if: github.ref_type == 'tag'
         run: ci/release/check-tag.sh "$GITHUB_REF_NAME"
       - uses: actions/setup-python@v7
-        with: {python-version: "3.11"}
+        with: {python-version: "3.15"}
       - run: ci/release/pure.sh dist
       - run: ci/release/check-install.sh dist/*.whl
       - run: ci/release/check-install.sh dist/*.tar.gz
@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     env:
@@ -52,12 +52,11 @@ jobs:
     needs: compiled
     runs-on: ubuntu-24.04
     # The smoke test needs Debian's packages, and privileges for its sandbox.
-    container: {image: "debian:12", options: --privileged --init}
+    container: {image: "python:3.15-slim-bookworm", options: --privileged --init}
     timeout-minutes: 45
     steps:
       - run: >-
           apt-get update && apt-get install -y --no-install-recommends binutils bubblewrap ca-certificates git make procps
-          python3-venv
       # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # The checkout belongs to the runner's user, but this job runs as root. A clone of it checks the .git directory.
@@ -67,7 +66,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - uses: actions/download-artifact@v7
-        with: {name: dist-compiled-3.12, path: .make/wheel}
+        with: {name: dist-compiled-3.15, path: .make/wheel}
       - run: make nightly-one-file WHEEL="$(echo .make/wheel/*.whl)"
       - uses: actions/upload-artifact@v7
         with: {name: dist-one-file, path: dist/ovnswap-x86_64, if-no-files-found: error}
@@ -80,7 +79,7 @@ jobs:
       - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - uses: actions/setup-python@v7
-        with: {python-version: "3.11"}
+        with: {python-version: "3.15"}
       - uses: actions/download-artifact@v7
         with: {pattern: dist-*, merge-multiple: true, path: release/files}
       - run: pip install -c ci/constraints.txt pyyaml

@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: pip install "ovnswap @ $OVNSWAP" pytest hypothesis
       # With `python -m`, scenarios can import runbooks/ even if your pytest configuration does not set pythonpath.
       - run: python -m pytest scenarios/
@@ -39,7 +39,7 @@ jobs:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       # Scripts run in a bubblewrap sandbox, which Ubuntu only allows with this sysctl. Playbooks also need Ansible.
       - run: >-
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
@@ -76,7 +76,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.15"}
       - run: >-
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0

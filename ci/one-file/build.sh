@@ -2,10 +2,10 @@
 # Usage: ci/one-file/build.sh [x86_64|aarch64]
 #
 # Build dist/ovnswap-MACHINE, a single executable that contains ovnswap and Python. It runs on any Linux with glibc 2.17
-# or newer, sh, tar and gzip. Either architecture can build for both. Requires micromamba, and Python 3.11 or newer with pip.
+# or newer, sh, tar and gzip. Either architecture can build for both. Requires micromamba, and Python 3.15 or newer with pip.
 #
 # The executable includes the compiled simulator, except in a cross build. Set WHEEL to include an existing wheel for
-# Python 3.12 instead of building one.
+# Python 3.15 instead of building one.
 set -eu
 cd "$(dirname "$0")/../.."
 machine=${1:-$(uname -m)}
@@ -16,15 +16,15 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 tree=$work/tree
-lib=$tree/lib/python3.12
+lib=$tree/lib/python3.15
 
 # Use conda-forge's Python, because it is built for glibc 2.17 and is relocatable.
-micromamba create -yq -p "$work/conda" --platform "$platform" --override-channels -c conda-forge python=3.12
+micromamba create -yq -p "$work/conda" --platform "$platform" --override-channels -c conda-forge python=3.15
 mkdir -p "$tree/bin" "$tree/lib" dist
-cp "$work/conda/bin/python3.12" "$tree/bin/"
-strip "$tree/bin/python3.12" || echo "warning: cannot strip Python, which adds 10 MB" >&2 # This fails in a cross build.
+cp "$work/conda/bin/python3.15" "$tree/bin/"
+strip "$tree/bin/python3.15" || echo "warning: cannot strip Python, which adds 10 MB" >&2 # This fails in a cross build.
 for name in bz2 crypto expat ffi gcc_s lzma ssl uuid z; do cp -P "$work/conda/lib/lib$name".so.* "$tree/lib/"; done
-cp -R "$work/conda/lib/python3.12" "$lib"
+cp -R "$work/conda/lib/python3.15" "$lib"
 (cd "$lib" && rm -rf site-packages test idlelib tkinter turtledemo ensurepip lib2to3 pydoc_data config-* && cd lib-dynload &&
   rm -f readline* _curses* _sqlite3* _tkinter* _test* nis.* _crypt.*)
 
@@ -46,12 +46,12 @@ cp /usr/share/common-licenses/GPL-3 "$tree/licenses/libgcc/" || echo "warning: c
 if [ -n "${WHEEL:-}" ]; then
   cp "$WHEEL" "$work/"
 elif [ "$machine" = "$(uname -m)" ]; then
-  ci/release/compiled.sh 3.12 "$work"
+  ci/release/compiled.sh 3.15 "$work"
 else
   echo "warning: a cross build cannot compile the simulator, so rehearsals will be slower" >&2
   OVNSWAP_BUILD=pure "$python" -m pip wheel -q --no-deps -w "$work" .
 fi
-"$python" -m pip install -q --no-compile --target "$lib/site-packages" --only-binary=:all: --python-version 3.12 \
+"$python" -m pip install -q --no-compile --target "$lib/site-packages" --only-binary=:all: --python-version 3.15 \
   --platform "manylinux2014_$machine" --platform "manylinux_2_17_$machine" "$(echo "$work"/ovnswap-*.whl)[kube,lab]"
 rm -rf "$lib/site-packages/bin" "$lib/site-packages/kubernetes/aio" # ovnswap does not use the asyncio copy of the client.
 printf 'from harness.__main__ import main\n\nif __name__ == "__main__":\n    main()\n' >"$tree/ovnswap"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: ci/release/compiled.sh PYTHON_VERSION DIRECTORY [SDIST]
 #
-# Build the compiled wheel for one Python version, such as 3.12, in DIRECTORY. The source is SDIST, or else this checkout.
+# Build the compiled wheel for one Python version, such as 3.15, in DIRECTORY. The source is SDIST, or else this checkout.
 # The wheel runs on any Linux with glibc 2.17 or newer. Requires micromamba, which provides Python and the compiler.
 set -euo pipefail
 # shellcheck source=ci/release/common.sh

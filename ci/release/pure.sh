@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: ci/release/pure.sh DIRECTORY
 #
-# Build the sdist in DIRECTORY, and then the pure Python wheel from that sdist. Requires Python 3.11 or newer.
+# Build the sdist in DIRECTORY, and then the pure Python wheel from that sdist. Requires Python 3.15 or newer.
 set -euo pipefail
 # shellcheck source=ci/release/common.sh
 . "$(dirname "$0")/common.sh"

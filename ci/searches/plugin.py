@@ -118,7 +118,7 @@ def search(request: pytest.FixtureRequest) -> SearchCase:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     if CASE not in item.stash:
         return (yield)
     try:

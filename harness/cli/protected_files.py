@@ -59,7 +59,7 @@ def _is_kubeconfig(path: Path) -> bool:
     content = _read_if_possible(path)
     try:
         values = json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return _KUBECONFIG_LINE.search(content) is not None
     return isinstance(values, dict) and (values.get("kind") == "Config" or "contexts" in values)
 
@@ -98,7 +98,7 @@ def _is_manifest(path: Path) -> bool:
 def _read_if_possible(path: Path) -> bytes:
     try:
         return read_bounded(path, 64 * MIB, "a configuration file")
-    except (OSError, BadInput):
+    except OSError, BadInput:
         return b""
 
 

@@ -44,7 +44,7 @@ MAX_NODES = 200
 _NAME = re.compile(r"\w[\w.:-]*")
 _DIRECTORY = re.compile(r"(/\w[\w.-]*)+/?")
 
-_JSON = TypedJson(
+_JSON: TypedJson = TypedJson(
     conversions={
         Plan: Conversion(Plan.as_dict, lambda data: load(json.dumps(data), "the recorded plan")),
         Versions: Conversion(

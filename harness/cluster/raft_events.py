@@ -8,7 +8,7 @@ the events of different files.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from harness.cluster import Database
 
@@ -104,7 +104,7 @@ class ProcessExited(NamedTuple):
     vote: str | None
 
 
-RaftEventData: TypeAlias = (
+type RaftEventData = (
     EntryAppended
     | EntriesCommitted
     | TermRecorded

@@ -55,7 +55,7 @@ def read_memory_limit(container: Mapping[str, Any]) -> int | None:
     """
     try:
         limit = int(parse_quantity(container["resources"]["limits"]["memory"]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     return limit if limit > 0 else None  # The kubelet treats 0 as unlimited.
 

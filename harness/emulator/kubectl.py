@@ -673,7 +673,7 @@ def format_table(table: Object, *, wide: bool, with_headers: bool, with_namespac
         names = [row["object"]["metadata"].get("namespace", "") for row in table["rows"]]
         rows = [[name, *row] for name, row in zip((["NAMESPACE"] if with_headers else []) + names, rows, strict=True)]
     widths = [max(WIDTH, GAP + max(map(len, column))) for column in zip(*rows, strict=True)]
-    padded = ([*map(str.ljust, row[:-1], widths), row[-1]] for row in rows)
+    padded = ([*map(str.ljust, row[:-1], widths, strict=False), row[-1]] for row in rows)
     return "".join(f"{''.join(row)}\n" for row in padded)
 
 
@@ -695,7 +695,7 @@ def format_objects(output_format: str, items: Sequence[Object], *, single: bool)
     if output_format.startswith("jsonpath={"):
         try:
             return jsonpath.find(output_format.removeprefix("jsonpath="), data)
-        except (LookupError, TypeError, ValueError, AttributeError):
+        except LookupError, TypeError, ValueError, AttributeError:
             raise NeedsRealKubectl from None
     raise NeedsRealKubectl
 

@@ -93,7 +93,7 @@ def _apply_change(changes: ChangeLog, words: Sequence[str]) -> str:
         return f"nothing to do: {done.seen}\n"
     try:
         Runner(executor, plan).run()
-    except (StepFailed, Inconclusive):
+    except StepFailed, Inconclusive:
         changes.stopped_request = request
         raise
     changes.stopped_request = None

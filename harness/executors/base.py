@@ -441,7 +441,7 @@ class ClusterExecutor(Backend, ABC):
         cached_args, pairs = self._parse_cache.get(kind, ((), []))
         if cached_args != args:
             pairs = []
-        if len(pairs) != len(items) or not all(map(is_, items, [item for item, _ in pairs])):
+        if len(pairs) != len(items) or not all(map(is_, items, [item for item, _ in pairs], strict=False)):
             cached = {id(pair[0]): pair for pair in pairs}
             pairs = [cached.get(id(item)) or (item, parse(item, *args)) for item in items]
             self._parse_cache[kind] = args, pairs

@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from fake_kube import start_script as start_script_model
 from fake_kube.cluster import Cluster
@@ -120,10 +120,7 @@ class BaseMachine(ABC):
         return self.delayed_starts if kind is FaultKind.SLOW_START else self.false_probe_results
 
 
-M = TypeVar("M", bound=BaseMachine)
-
-
-class BaseContainer(ABC, Generic[M]):
+class BaseContainer[M: BaseMachine](ABC):
     """One run of an ovn-central container, consisting of its start script and the processes that the script starts."""
 
     def __init__(
@@ -194,10 +191,7 @@ class BaseContainer(ABC, Generic[M]):
     def _kill_processes(self) -> None: ...
 
 
-C = TypeVar("C", bound=BaseContainer[Any])
-
-
-class BaseRuntime(ABC, Generic[M, C]):
+class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
     """The container runtime for all nodes (:class:`fake_kube.runtime.Runtime`), and the network between them.
 
     Attributes:

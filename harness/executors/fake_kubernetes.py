@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import product
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
@@ -34,8 +34,6 @@ from harness.executors.base import ClusterExecutor, ObjectSnapshot
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
 from harness.executors.call_reports import enable_call_reports
 from harness.executors.switch_watch import SwitchWatch
-
-R = TypeVar("R", bound=BaseRuntime[Any, Any])
 
 
 class LocalObjects:
@@ -75,7 +73,7 @@ class LocalObjects:
         return StepFailed(f"{what}: {failure.reason}")
 
 
-class FakeKubeExecutor(ClusterExecutor, Generic[R]):
+class FakeKubeExecutor[R: BaseRuntime[Any, Any]](ClusterExecutor):
     """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
     _client: Client

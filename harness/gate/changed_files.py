@@ -196,7 +196,7 @@ def _is_damaged_plan(path: Path, content: bytes) -> bool:
     if path.suffix.lower() == ".json":
         try:
             json.loads(content)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return True
     return False
 
@@ -300,7 +300,7 @@ def _read_references(name: str) -> _Reader | None:
         if "\0" in text:
             return None
         paths, texts = find_called_files(Path(name), text)
-    except (BadInput, OSError):
+    except BadInput, OSError:
         return None  # The gate cannot run such a file either, and reports that if the file itself has changed.
     return _Reader(name, tuple(paths.values()), "\n".join([text, *texts.values()]))
 

@@ -211,7 +211,7 @@ def generate_fault_pair_cases(
 def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
     try:
         return single_faults.find_injection_points(case)
-    except (OvnswapError, WaitTimeout):
+    except OvnswapError, WaitTimeout:
         return []
 
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import combinations, groupby, permutations, product
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from harness.model_checker.logs import CHANGE, NO_OP, WRITE, LogStore, all_renamings
 
@@ -102,7 +102,7 @@ class Bounds:
         return self.members + self.spares
 
 
-State: TypeAlias = tuple[int, ...]
+type State = tuple[int, ...]
 """A model state, which is a tuple of integers indexed by the constants below.
 
 - ``COMMITTED``: the longest committed log.

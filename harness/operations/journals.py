@@ -81,7 +81,7 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
             values |= event["progress"]
     try:
         record = run_record.from_dict(values | _read_progress(start_event, after))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return replace(record, unknown_fields={})  # The other keys belong to the event, and stay in the journal.
 

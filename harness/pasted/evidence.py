@@ -257,6 +257,6 @@ def _describe_state(state: str, fields: dict[str, str], *, is_init: bool) -> Mes
         return describe_waiting(reason, detail)
     try:
         finished = parsedate_to_datetime(fields.get("Finished", "")).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         finished = None
     return describe_termination(reason, fields.get("Exit Code", ""), detail, finished, is_init=is_init)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, join_list
@@ -49,8 +49,6 @@ from harness.pasted.transcript import (
 from harness.pasted.unwrap import unwrap
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.terminal_text import plain
-
-T = TypeVar("T")
 
 MAX_ERROR_SEARCH_LINES = 100
 """The number of lines to search for a server error in an input that has no other content."""
@@ -224,7 +222,7 @@ def _find_other_system(text: Text) -> _OtherSystem | None:
     return None
 
 
-def _sort_by_time(items: list[T], sources: Sequence[InputLocation]) -> list[T]:
+def _sort_by_time[T](items: list[T], sources: Sequence[InputLocation]) -> list[T]:
     """Sort ``items`` by time if every source has a timestamp, so that the newest item is last."""
     times = [source.at for source in sources if source.at is not None]
     return [items[n] for n in sorted(range(len(items)), key=times.__getitem__)] if len(times) == len(items) else items

@@ -52,7 +52,7 @@ def infer_installation(
             )
         except Refused as refusal:
             return InferredInstallation(release=release, unsupported=(refusal.seen, refusal.why, refusal.todo))
-        except (LookupError, TypeError, AttributeError, ValueError):
+        except LookupError, TypeError, AttributeError, ValueError:
             return InferredInstallation(release=release, complaint=f"the {CENTRAL} object is incomplete")
         known = frozenset({Fact.LABEL, Fact.DIRECTORY})
         return InferredInstallation(described.label, described.directory, described.release or release, known)

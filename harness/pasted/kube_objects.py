@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import wraps
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
@@ -22,7 +22,6 @@ from harness.pasted.kubectl_tables import NodeRow, PodRow
 from harness.pasted.transcript import CommandSection, InputLocation
 
 Object = Mapping[str, Any]
-T = TypeVar("T")
 
 KINDS = ("Node", "Pod", "Deployment", "DaemonSet", "StatefulSet")
 _KINDS_WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")
@@ -263,7 +262,7 @@ def _split_list_items(text: str, line: int) -> Iterator[tuple[int, str, bool]]:
 # Conversion to the same row types as tables, so that both are merged in the same way.
 
 
-def _rejects_malformed(read: Callable[[ParsedObject], T]) -> Callable[[ParsedObject], T]:
+def _rejects_malformed[T](read: Callable[[ParsedObject], T]) -> Callable[[ParsedObject], T]:
     """Make ``read`` raise :class:`BadInput` for an object with a missing field or a value of the wrong type."""
 
     @wraps(read)
@@ -280,7 +279,7 @@ def _rejects_malformed(read: Callable[[ParsedObject], T]) -> Callable[[ParsedObj
             raise found.source.input_error(
                 f"this {kind} lacks the required field {error.args[0]}", todo=_SAVE_ADVICE
             ) from None
-        except (LookupError, TypeError, AttributeError, ValueError, RecursionError):
+        except LookupError, TypeError, AttributeError, ValueError, RecursionError:
             problem = f"this {kind} has a field of the wrong type, such as a string instead of a number"
             raise found.source.input_error(problem, todo=_SAVE_ADVICE) from None
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from harness.cluster import CENTRAL
 from harness.cluster.status_precedence import Moment
@@ -17,13 +16,11 @@ from harness.errors import BadInput
 from harness.pasted.kubectl_tables import LEADER_LABELS, NODES_COMMAND, NodeRow, PodRow
 from harness.pasted.transcript import InputLocation
 
-Row = TypeVar("Row", bound=PodRow | NodeRow)
-
 _SELECTOR = re.compile(r"(?:-l|--selector)[ =]?['\"]?(?:app=ovn-central,)?(ovn-[ns]b-leader)=true\b")
 
 
 @dataclass(frozen=True)
-class Listing(Generic[Row]):
+class Listing[Row: PodRow | NodeRow]:
     """The output of one command that lists ovn-central pods or nodes.
 
     ``is_all`` is true if the command was not limited to specific objects. ``is_wide`` is true if no column is missing.
@@ -39,7 +36,7 @@ def name_of(row: PodRow | NodeRow) -> str:
     return row.pod.name if isinstance(row, PodRow) else row.node.name
 
 
-def split_tables(rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
+def split_tables[Row: PodRow | NodeRow](rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
     """Split rows into tables. A repeated name starts a new table."""
     tables: list[dict[str, Row]] = []
     for row in rows:
@@ -49,7 +46,9 @@ def split_tables(rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
     return tuple(tuple(table.values()) for table in tables)
 
 
-def select_listings(listings: Sequence[Listing[Row]], what: str, todo: str) -> tuple[Listing[Row], ...]:
+def select_listings[Row: PodRow | NodeRow](
+    listings: Sequence[Listing[Row]], what: str, todo: str
+) -> tuple[Listing[Row], ...]:
     """Return the listings that describe the current state: the newest complete one, and any newer partial ones.
 
     A partial listing covers only some objects. If its order is unknown, it is included if it has an object that is not
@@ -136,7 +135,7 @@ def _is_ready(row: PodRow | NodeRow) -> bool:
     return row.pod.ready if isinstance(row, PodRow) else row.node.ready
 
 
-def _difference(reference: Listing[Row], other: Listing[Row]) -> str:
+def _difference[Row: PodRow | NodeRow](reference: Listing[Row], other: Listing[Row]) -> str:
     """Describe the first difference between two listings, or return "" if they agree."""
     first, second = (
         {name_of(row): row for row in listing.rows if _is_comparable(row)} for listing in (reference, other)
@@ -172,7 +171,7 @@ def _state(row: PodRow | NodeRow, other: PodRow | NodeRow) -> tuple[object, ...]
     return node.ready, node.unschedulable, labels, node.address if other.node.address else ""
 
 
-def _newer(first: Listing[Row], second: Listing[Row]) -> Listing[Row] | None:
+def _newer[Row: PodRow | NodeRow](first: Listing[Row], second: Listing[Row]) -> Listing[Row] | None:
     """Return the newer listing, based on object ages, timestamps or position in one input. Return None if unknown."""
     ages: Mapping[str, float] = {name_of(row): row.age for row in first.rows if row.age is not None}
     older = [row.age - ages[name_of(row)] for row in second.rows if row.age is not None and name_of(row) in ages]
@@ -186,7 +185,7 @@ def _newer(first: Listing[Row], second: Listing[Row]) -> Listing[Row] | None:
     return (second if order > 0 else first) if order else None
 
 
-def merge_rows(listings: Iterable[Listing[Row]]) -> tuple[Row, ...]:
+def merge_rows[Row: PodRow | NodeRow](listings: Iterable[Listing[Row]]) -> tuple[Row, ...]:
     """Return the last row for each name, with its missing columns filled in from earlier rows."""
     rows: dict[str, Row] = {}
     for row in (row for listing in listings for row in listing.rows):
@@ -195,7 +194,7 @@ def merge_rows(listings: Iterable[Listing[Row]]) -> tuple[Row, ...]:
     return tuple(rows.values())
 
 
-def fill_missing_columns(row: Row, other: Row) -> Row:
+def fill_missing_columns[Row: PodRow | NodeRow](row: Row, other: Row) -> Row:
     """Return ``row`` with its missing columns filled in from ``other``, a row for the same object."""
     if isinstance(row, PodRow) and isinstance(other, PodRow):
         where = replace(row.pod, node=other.pod.node, address=other.pod.address)

@@ -61,7 +61,7 @@ def read_cluster(
         raise describe_truncation(truncated_at)
     try:
         cluster = _read_newest(trimmed, namespace, node_ips, partly=partly)
-    except (BadInput, Refused):
+    except BadInput, Refused:
         if truncated_at:
             raise describe_truncation(truncated_at) from None
         raise

@@ -19,7 +19,6 @@ from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, replace
 from difflib import SequenceMatcher
 from enum import Enum
-from typing import TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, Versions, rollout_order
 from harness.cluster.faults import Fault
@@ -50,7 +49,6 @@ MAX_RATIO = 1.5
 LAB_ERRORS = (OvnswapError, WaitTimeout, OSError, subprocess.SubprocessError)
 """The errors with which a real lab can fail, for example because its API server is unreachable."""
 
-T = TypeVar("T")
 
 MIN_CANDIDATES_PER_FAULT = 3
 """The minimum number of cases that are simulated for each fault type."""
@@ -394,7 +392,7 @@ def _measure_damage(prediction: Prediction) -> tuple[bool, bool, float, float]:
     return summary.has_failed, summary.verdict is not Verdict.LAID, summary.without, max(summary.stalls)
 
 
-def _interleave(items: Sequence[T], group_of: Callable[[T], Hashable]) -> list[T]:
+def _interleave[T](items: Sequence[T], group_of: Callable[[T], Hashable]) -> list[T]:
     """Return the first item of each group, then the second of each, and so on. Otherwise, keep the order."""
     seen: Counter[Hashable] = Counter()
     ranked = []

@@ -85,7 +85,7 @@ def measure_exposure(case: Case) -> Exposure:
             Runner(log, plan, watch=watch, pace=Pace(case.pace)).run()
         except Interrupted:
             raise KeyboardInterrupt from None
-        except (StepFailed, Inconclusive):
+        except StepFailed, Inconclusive:
             has_finished = False
     if not log.periods:
         return Exposure((), False, case.spec.members, case.spec.members)

@@ -215,7 +215,7 @@ def load(text: str, source: str) -> Receipt:
     """
     try:
         data = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         data = None
     if not isinstance(data, dict) or data.get("kind") != RECEIPT_KIND:
         raise BadInput(f"{source} is not a rehearsal receipt", todo=REHEARSE_AGAIN)

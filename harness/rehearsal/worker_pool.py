@@ -31,7 +31,6 @@ from harness.rehearsal.single_run import RunSummary
 from harness.util import extras
 from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
 
-A = TypeVar("A")
 B = TypeVar("B")
 StopPredicate = Callable[[], bool]
 """A callback that is polled during the work and returns whether to stop."""
@@ -141,7 +140,7 @@ def _run_batch(
     return [results[case] for case in cases if case in results]
 
 
-def campaign(
+def campaign[A, B](
     function: Callable[[A], B],
     cases: Iterable[A],
     jobs: int,
@@ -186,10 +185,7 @@ class _StoppableRun(Protocol):
     def stopped(self) -> bool: ...
 
 
-R = TypeVar("R", bound=_StoppableRun)
-
-
-def run_programs(
+def run_programs[A, R: _StoppableRun](
     function: Callable[[A], R],
     cases: Iterable[A],
     jobs: int,
@@ -203,7 +199,7 @@ def run_programs(
             yield case, result
 
 
-def ordered_map(
+def ordered_map[A, B](
     function: Callable[[A], B],
     items: Iterable[A],
     jobs: int,
@@ -228,7 +224,7 @@ def ordered_map(
     return (result for _, result in results if result is not None)
 
 
-def _submit_in_order(
+def _submit_in_order[A, B](
     function: Callable[[A], B],
     cases: Iterable[A],
     executor: Executor,
@@ -270,14 +266,14 @@ Returning the exception distinguishes it from an error of the executor itself, s
 """
 
 
-def _call_and_catch(function: Callable[[A], B], item: A) -> WorkResult:
+def _call_and_catch[A, B](function: Callable[[A], B], item: A) -> WorkResult:
     try:
         return function(item), None
     except Exception as error:
         return None, error
 
 
-def _unwrap_result(case: A, future: Future[WorkResult], worker_errors: list[str] | None) -> Iterator[tuple[A, Any]]:
+def _unwrap_result[A](case: A, future: Future[WorkResult], worker_errors: list[str] | None) -> Iterator[tuple[A, Any]]:
     """Yield the case and its result unless the work was aborted. Re-raise any exception from the work.
 
     An external executor's errors about lost work are appended to ``worker_errors``. For the local pool,
@@ -339,7 +335,7 @@ class _ProcessPool(ThreadPoolExecutor):
         try:
             self._thread_state.pipe.send(work)
             outcome: WorkResult = self._thread_state.pipe.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             if self._replaces_workers and not self._closed:
                 self._start()
                 raise _worker_killed_error() from None

@@ -94,7 +94,7 @@ def _step_title(event: Event) -> str:
     step = event.get("step") or {}
     try:
         return from_dict(step).title
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return str(step.get("step", "unknown step from another release"))
 
 

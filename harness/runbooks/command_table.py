@@ -386,7 +386,7 @@ def _describe_expected(argv: list[str]) -> str:
         return "explicit node names, because ovnswap cannot determine which nodes a selector matches"
 
     def shared(form: CommandForm) -> int:
-        return sum(takewhile(bool, map(eq, argv, normalize_command(form.example.split()))))
+        return sum(takewhile(bool, map(eq, argv, normalize_command(form.example.split()), strict=False)))
 
     best = max(COMMAND_FORMS, key=shared)
     is_near = shared(best) > (argv[0] == "kubectl")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from harness.cluster.faults import FaultKind
 from harness.cluster.runs.commands import CommandRunner
@@ -13,7 +13,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class ExecutorCall(Generic[T]):
+class ExecutorCall[T]:
     """A call to an executor method that changes the cluster, represented as a value that wrappers can inspect.
 
     ``method_name`` is the method name, and ``arguments`` are its arguments. :meth:`apply_to` makes the call.
@@ -52,7 +52,7 @@ class _SetEnvInAllContainers(ExecutorCall[None]):
             executor.set_env_in_all_containers(*self._assignment)
 
 
-def _intercepted(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
+def _intercepted[**P, T](method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
     """Create a wrapper method that routes the call through :meth:`ExecutorWrapper.perform`."""
 
     def perform(wrapper: ExecutorWrapper, /, *ordered: P.args, **options: P.kwargs) -> T:
@@ -61,7 +61,7 @@ def _intercepted(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatena
     return perform
 
 
-def _delegated(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
+def _delegated[**P, T](method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
     """Create a wrapper method that delegates directly to the inner executor."""
 
     def delegate(wrapper: ExecutorWrapper, /, *ordered: P.args, **options: P.kwargs) -> T:

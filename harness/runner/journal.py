@@ -99,7 +99,7 @@ def read(path: Path) -> tuple[list[dict[str, Any]], int]:
     for line in io.BytesIO(read_bounded(path, MAX_JOURNAL_BYTES, "a journal")):
         try:
             event = json.loads(line)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             event = None
         if isinstance(event, dict) and isinstance(event.get("event"), str):
             events.append(event)

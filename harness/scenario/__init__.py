@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import raft_address
@@ -60,7 +60,6 @@ _NORMAL_STALL = 5.0
 """The longest write stall, in seconds on the executor's clock, that one leader election normally causes."""
 
 ClusterFactory = Callable[..., LabExecutor]
-T = TypeVar("T")
 
 
 def cluster(

@@ -297,7 +297,7 @@ async def _test_gzip_file(call: ProgramCall, path: str) -> int:
         return call.fail(f"{path}: not in gzip format")
     try:
         gzip.decompress(content)
-    except (OSError, EOFError, zlib.error):
+    except OSError, EOFError, zlib.error:
         return call.fail(f"{path}: invalid compressed data")
     return 0
 

@@ -212,7 +212,7 @@ def as_disk(content: FileContent) -> Disk | None:
     if isinstance(content, bytes):
         try:
             return read(content)
-        except (FileError, ValueError):
+        except FileError, ValueError:
             return None
     return content if isinstance(content, Disk) else None
 

@@ -493,7 +493,7 @@ class Shell:
             self._has_expansion_error = True
             streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
             self.last_exit_code = self.watcher.fail(self, Ended(1))
-        except (ArithmeticError, re.error, KeyError, RecursionError):
+        except ArithmeticError, re.error, KeyError, RecursionError:
             self.last_exit_code = self.watcher.fail(self, Unknown(f"{text[:80]}: not supported by the built-in shell"))
         except (Ended, Unknown) as error:
             if isinstance(error, Returned | LoopControl):
@@ -849,7 +849,7 @@ class Shell:
             return await self.watcher.call(call, self.programs.get(base))
         except NoFile as problem:
             return call.fail(str(problem), cause=problem)
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             self.record_unsupported(f"{' '.join(argv)}: not supported by the lab")
             return call.fail("invalid or unsupported arguments", 2)
 

@@ -240,7 +240,7 @@ async def _read(call: ProgramCall, arguments: _Arguments) -> int:
         return call.fail(f"{arguments.directory}: Cannot open: {FILE_NOT_FOUND_MESSAGE}", _FATAL_EXIT_CODE)
     try:
         entries = _unpack(call, _decompress(content, arguments))
-    except (tarfile.TarError, OSError, EOFError, ValueError, lzma.LZMAError, zlib.error):
+    except tarfile.TarError, OSError, EOFError, ValueError, lzma.LZMAError, zlib.error:
         return call.fail("This does not look like a tar archive", _FATAL_EXIT_CODE)
     code, requested_names = 0, [operand.name.rstrip("/") for operand in arguments.operands]
     for entry, data in entries:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from heapq import heappop, heappush
 from itertools import count
-from typing import Any, Generic, TypeVar
-
-S = TypeVar("S")
+from typing import Any
 
 
-class Explorer(Generic[S]):
+class Explorer[S]:
     """A shortest-path search that yields each state with its distance from the initial state ``first``.
 
     While iterating, the caller adds each state's successors with :meth:`add`. ``known`` maps every added state to its

@@ -49,7 +49,7 @@ def find_repairable(text: str) -> list[str]:
     for node in ADDRESSES:
         try:
             plan = repair(view, node, reconcile=True, accept_stall=True)
-        except (NothingToDo, Refused):
+        except NothingToDo, Refused:
             continue
         if not plan.refusals:
             nodes.append(node)

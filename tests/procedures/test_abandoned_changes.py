@@ -12,7 +12,6 @@ from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 import pytest
 
@@ -23,7 +22,6 @@ from harness.procedures.steps import Remove
 
 pytestmark = pytest.mark.slow
 
-T = TypeVar("T")
 
 DELETING_RELEASE = "v1.16.1"
 """A release on which the members have to change before the pods list them."""
@@ -48,7 +46,7 @@ class Trial:
     has_stalled: bool
 
 
-def in_copy(function: Callable[[], T]) -> T:
+def in_copy[T](function: Callable[[], T]) -> T:
     """Call ``function`` in a forked process, and return its result."""
     reader, writer = os.pipe()
     if not (pid := os.fork()):

@@ -64,7 +64,6 @@ def checkout(tmp_path: Path) -> Path:
         "bin/go",
         "bin/apt-get",
         "ci/setup.sh",
-        "ci/lowest-versions.sh",
     )
     scripts = {"ci/on-kind.sh": KIND, "ci/lab.sh": LAB, "bin/make": MAKE}
     scripts |= dict.fromkeys((".venv/bin/python", ".make/libraries/bin/python"), PYTHON)

@@ -16,7 +16,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TypeVar
 
-T = TypeVar("T")
 PERIOD = 0.5
 NAMES: tuple[str, ...] = (
     "a",

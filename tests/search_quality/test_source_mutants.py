@@ -247,7 +247,7 @@ class MutantPlugin:
     is_applied: bool = False
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_call(self) -> Generator[None, None, None]:
+    def pytest_runtest_call(self) -> Generator[None]:
         with pytest.MonkeyPatch.context() as patch:
             apply_mutant(self.mutant, patch)
             self.is_applied = True

@@ -36,7 +36,7 @@ def contains_cluster_state(path: Path) -> bool:
         if not path.is_file() or not path.stat().st_size:
             return False
         text = TextFiles().read(str(path), "")
-    except (OSError, BadInput):
+    except OSError, BadInput:
         return False
     from harness.pasted.facts import gather_facts
     from harness.pasted.transcript import Text  # Imported lazily because the file rarely exists.

@@ -116,7 +116,7 @@ class GateInput:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         try:
             return [_run_gate(self.program, settings, baseline)]
-        except (UnusableBaseline, SizeMismatch):
+        except UnusableBaseline, SizeMismatch:
             raise
         except BadInput as error:
             return self._run_without_program(self.program, error, settings, baseline)

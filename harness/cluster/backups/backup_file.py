@@ -81,7 +81,7 @@ def _read_record_name(data: bytes) -> _Name | None:
     """
     try:
         record = json.loads(data, object_hook=lambda members: _Name(members.get("name")))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return record if isinstance(record, _Name) else None
 
@@ -152,7 +152,7 @@ def count_rows(path: Path) -> int | None:
             ):
                 tables = (pair for pair in record.items() if not pair[0].startswith("_"))
                 row_exists |= {(name, key): row is not None for name, table in tables for key, row in table.items()}
-    except (OSError, ValueError, AttributeError, RecursionError):
+    except OSError, ValueError, AttributeError, RecursionError:
         return None
     return sum(row_exists.values())
 

@@ -110,7 +110,7 @@ def _jsonpath_column(name: str, path: str, otherwise: str = "", *, wide: bool = 
     def cell(item: Object, now: float) -> object:
         try:
             value = jsonpath.find(path, item).removesuffix(",")
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             value = ""
         return _format_age(value, now) if value and is_date else value or otherwise
 

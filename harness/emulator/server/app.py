@@ -558,7 +558,7 @@ class ApiServer(ChangeLog):
         try:
             async for event in self._requests.watch(request_target, options):
                 await response.write(json.dumps(event).encode() + b"\n")
-        except (ConnectionError, asyncio.CancelledError):
+        except ConnectionError, asyncio.CancelledError:
             return response
         finally:
             self.objects.watched.remove(request_target.resource)
@@ -638,7 +638,7 @@ class ApiServer(ChangeLog):
                 if not options.is_true("follow") or request_target.name not in self.cluster.kube.pods:
                     break
                 await asyncio.sleep(TICK_SECONDS)
-        except (ConnectionError, asyncio.CancelledError):
+        except ConnectionError, asyncio.CancelledError:
             return response
         await response.write_eof()
         return response

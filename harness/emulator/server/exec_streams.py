@@ -117,7 +117,7 @@ class ExecChannels:
         while (frame := await self._output.get()) is not None:
             try:
                 await self._socket.send_bytes(frame)
-            except (ConnectionError, RuntimeError):
+            except ConnectionError, RuntimeError:
                 return
 
     async def _receive(self) -> None:

@@ -60,7 +60,7 @@ def read_inotify_limits() -> InotifyLimits | None:
     try:
         instances = int((INOTIFY_DIRECTORY / "max_user_instances").read_text(encoding="ascii"))
         watches = int((INOTIFY_DIRECTORY / "max_user_watches").read_text(encoding="ascii"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return InotifyLimits(instances, watches)
 
@@ -132,6 +132,6 @@ def _query_docker(timeout: float, *arguments: str) -> str | None:
     """Return the output of a docker command, or None if it fails."""
     try:
         process = subprocess.run(["docker", *arguments], capture_output=True, text=True, timeout=timeout, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     return process.stdout.strip() if process.returncode == 0 else None

@@ -182,7 +182,7 @@ def _oidc_expiry(token: str) -> float:
     """Return the Unix time at which a JWT must be refreshed, or 0 if ``token`` is not a JWT with an expiry."""
     try:
         return float(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["exp"]) - OIDC_MARGIN
-    except (ValueError, TypeError, LookupError):
+    except ValueError, TypeError, LookupError:
         return 0.0
 
 
@@ -253,7 +253,7 @@ def _parse(stdout: bytes, version: str) -> PluginOutput | None:
         if document["apiVersion"] != version or bool(certificate) != bool(key) or not (token or key):
             return None
         return PluginOutput(token.strip(), certificate.encode(), key.encode(), expires)
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return None
 
 

@@ -42,7 +42,7 @@ def create_context(context: Context, credential: Credential) -> ssl.SSLContext:
     elif trusted := read_ca_certificates(context):
         try:
             tls.load_verify_locations(cadata=trusted)
-        except (ssl.SSLError, TypeError):
+        except ssl.SSLError, TypeError:
             raise context.cluster.invalid_entry_error("certificate-authority contains an invalid certificate") from None
     else:
         tls.load_default_certs()

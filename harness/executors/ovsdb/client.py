@@ -91,7 +91,7 @@ class ServerConnection:
     def _is_usable(self, connection: jsonrpc.JsonRpcConnection) -> bool:
         try:
             state = server_state(connection, self._database, self._timeout)
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             return False
         if state is None or not state.connected or not self._is_fresh(state.index):
             return False
@@ -221,7 +221,7 @@ class ProcessClient:
             self._nb[row] = Write(Database.NB, row, invoked, None)
         try:
             insert_marker(connection, row, self._timeout)
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             return False
         acknowledged = self._now()
         with self._lock:
@@ -242,7 +242,7 @@ class ProcessClient:
                     continue
                 try:
                     seen = read_markers(connection, Database.SB, self._timeout, unseen)
-                except (OSError, jsonrpc.Refused):
+                except OSError, jsonrpc.Refused:
                     server.drop()
                     continue
                 now = self._now()
@@ -268,7 +268,7 @@ class ProcessClient:
             rows = sorted(read_markers(connection, database, self._timeout))
             # Read the index after the rows, so that it is at least as new as they are.
             state = server_state(connection, database, self._timeout)
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             server.drop()
             return
         if state is not None:

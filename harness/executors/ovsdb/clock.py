@@ -146,7 +146,7 @@ class Workers:
                 self._on_error(error)
 
 
-def run_into_future(query: Callable[[], T], future: Future[T]) -> None:
+def run_into_future[T](query: Callable[[], T], future: Future[T]) -> None:
     """Call ``query``, and store its result or exception in the future ``future``."""
     try:
         future.set_result(query())

@@ -52,7 +52,7 @@ def read(path: Path) -> DatabaseLog | None:
             schema = json.loads(content.split(b"\n")[1])
             return DatabaseLog(Format.STANDALONE, name=schema["name"])
         disk = file.read(content, drop_damaged=True)
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return DatabaseLog(Format.OTHER)
     return DatabaseLog(
         Format.CLUSTERED,

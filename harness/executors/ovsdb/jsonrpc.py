@@ -212,5 +212,5 @@ def read_all_markers(
     try:
         with closing(connect()) as connection:
             return frozenset(read_markers(connection, database, timeout))
-    except (OSError, Refused):
+    except OSError, Refused:
         return None

@@ -337,7 +337,7 @@ class DelayQueue:
         number = struct.unpack_from("!I", attributes[1])[0]
         try:
             delay = self._delay_of(parse_ports(attributes[10]))
-        except (KeyError, struct.error, IndexError):
+        except KeyError, struct.error, IndexError:
             delay = 0.0
         self.delayed_count += 1
         heapq.heappush(self._pending, (time.monotonic() + delay, next(self._serial), number))

@@ -85,7 +85,7 @@ def await_started(process: subprocess.Popen[bytes], control: Path, output_file: 
             return _final_output(output_file) or f"exited with code {process.returncode}"
         try:
             jsonrpc.send_control_command(control, "version", timeout=deadline - time.monotonic())
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             time.sleep(_START_POLL_INTERVAL)
         else:
             return ""
@@ -196,7 +196,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             text = jsonrpc.send_control_command(
                 self.machine.control_socket_path(db), "cluster/status", db.schema, timeout=timeout
             )
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             return None
         lines = dict(_STATUS_OR_ROLE_PATTERN.findall(text))
         return HealthFacts(lines.get("Status", ""), lines.get("Role", ""))
@@ -211,7 +211,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         try:
             nb, sb = map(self._is_local_leader, DATABASES)
             northd = jsonrpc.send_control_command(self.machine.northd_control, "status", timeout=LOCAL_QUERY_TIMEOUT)
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             return None
         return LeaderFlags(nb, sb, "active" in northd)
 
@@ -257,7 +257,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             control = self.machine.control_socket_path(db)
             try:
                 jsonrpc.send_control_command(control, "ovsdb-server/compact", timeout=LOCAL_QUERY_TIMEOUT)
-            except (OSError, jsonrpc.Refused):
+            except OSError, jsonrpc.Refused:
                 # ovn-ctl runs the server with --monitor, which restarts it after a crash but not after SIGKILL.
                 with contextlib.suppress(subprocess.TimeoutExpired, Over):
                     if process.wait(CRASH_TIMEOUT) in (-signal.SIGSEGV, -signal.SIGABRT):
@@ -377,7 +377,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         try:
             saved = json.loads(content)
             return start_script.RaftHeaderFile(str(saved["cluster_id"]), str(saved["server_id"]))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return start_script.RaftHeaderFile("", "")
 
     def _create_cluster(self, db: Database, contents: Path) -> str:
@@ -440,7 +440,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             state = self.machine.query_server_state(db, address, timeout)
         except ConnectionRefusedError:
             return start_script.LeaderQueryResult.REFUSED
-        except (OSError, jsonrpc.Refused):
+        except OSError, jsonrpc.Refused:
             return start_script.LeaderQueryResult.TIMEOUT
         return (
             start_script.LeaderQueryResult.LEADER
@@ -466,7 +466,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         def is_connected() -> bool:
             try:
                 state = self._local_state(db)
-            except (OSError, jsonrpc.Refused):
+            except OSError, jsonrpc.Refused:
                 return False
             return state is not None and state.connected
 

@@ -1,4 +1,4 @@
-"""Start and inspect child processes, with the Linux system calls that Python 3.11 lacks and with /proc.
+"""Start and inspect child processes, with Linux system calls and /proc.
 
 All children are started from one thread that lives as long as the run. A child's parent-death signal is tied to the
 thread that started it, and the child inherits that thread's network namespace. With one long-lived thread, the children
@@ -7,7 +7,6 @@ die when this process does, even if it is killed.
 
 from __future__ import annotations
 
-import ctypes
 import os
 import queue
 import subprocess
@@ -22,17 +21,8 @@ from typing import IO, Any
 from harness.executors.ovsdb.clock import run_into_future
 from harness.executors.ovsdb.requirements import search_path
 
-CLONE_NEWNET = 0x40000000
-_libc = ctypes.CDLL(None, use_errno=True)
-
 RUN_VARIABLE = "OVNSWAP_RUN"
 """The environment variable that names the run directory. It is set for every child process."""
-
-
-def _check_libc_result(result: int, operation: str) -> None:
-    if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{operation}: {os.strerror(number)}")
 
 
 def open_current_netns() -> int:
@@ -48,7 +38,7 @@ def create_netns() -> int:
     """
 
     def make() -> int:
-        _check_libc_result(_libc.unshare(CLONE_NEWNET), "unshare")
+        os.unshare(os.CLONE_NEWNET)
         return open_current_netns()
 
     # Use a temporary thread, because unshare moves the calling thread into the new namespace.
@@ -65,11 +55,11 @@ def enter_netns(namespace: int | None, original_namespace: int | None) -> Iterat
     if namespace is None or original_namespace is None:
         yield
         return
-    _check_libc_result(_libc.setns(namespace, CLONE_NEWNET), "setns")
+    os.setns(namespace, os.CLONE_NEWNET)
     try:
         yield
     finally:
-        _check_libc_result(_libc.setns(original_namespace, CLONE_NEWNET), "setns back")
+        os.setns(original_namespace, os.CLONE_NEWNET)
 
 
 def network_inode(namespace: int) -> int:

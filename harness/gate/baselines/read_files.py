@@ -92,7 +92,7 @@ def _list_references(module: Path, project: Path) -> Iterator[Path]:
     """Yield the paths that the imports and the strings in ``module`` may refer to."""
     try:
         tree = ast.parse(module.read_bytes())
-    except (OSError, SyntaxError, ValueError, RecursionError):
+    except OSError, SyntaxError, ValueError, RecursionError:
         return  # The procedure has loaded, so it does not import this file.
     yield module.with_name("__init__.py")
     for node in ast.walk(tree):

@@ -15,7 +15,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
@@ -56,8 +55,6 @@ from harness.rehearsal.depth import Depth
 from harness.rehearsal.worker_pool import StopPredicate
 from harness.runbooks import lint
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
-
-T = TypeVar("T")
 
 Reasons = Counter[tuple[str, str]]
 """The reasons for a failed verdict. Each is a pair of ``LINT`` and a rule ID, or of ``RUN`` and a kind of failure."""
@@ -314,7 +311,7 @@ def collect_score(
     )
 
 
-def sample_mutants(mutants: Sequence[T], sample_size: int | None) -> Sequence[T]:
+def sample_mutants[T](mutants: Sequence[T], sample_size: int | None) -> Sequence[T]:
     """Return up to ``sample_size`` evenly spaced mutants, or all of them if ``sample_size`` is None."""
     return mutants[:: max(1, len(mutants) // sample_size)][:sample_size] if sample_size else mutants
 

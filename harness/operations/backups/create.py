@@ -233,6 +233,6 @@ def _count_loaded_rows(path: Path, database: Database) -> int | None:
     try:
         if has_ovsdb_tool() and not load(read_records(path)).is_complete:
             return None
-    except (BadInput, OSError):
+    except BadInput, OSError:
         return None
     return backup_file.count_rows(path)

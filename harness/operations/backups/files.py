@@ -199,7 +199,7 @@ def _find_skip_reason(path: Path) -> str:
         beginning = read_beginning(path)
         if is_archive(path.name, beginning):
             return "" if _find_archived_backup(path) else "an archive without a backup"
-    except (BadInput, OSError):
+    except BadInput, OSError:
         return ""  # The verification reports this error.
     if not beginning and detect_compression(path):
         return ""  # A failed backup that was piped to gzip leaves such a file.
@@ -222,7 +222,7 @@ def _find_content_skip_reason(beginning: bytes) -> str:
         _, first_record, rest = beginning.split(b"\n", 2)
         header = json.loads(first_record)
         name = header["name"]
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return ""  # The file is damaged, or it is a clustered file that starts with a large snapshot.
     if name not in [database.schema for database in DATABASES]:
         return "a database other than nb and sb"

@@ -43,7 +43,7 @@ class Checkpoint:
             data = json.loads(text)
             initial, finished = InitialState.from_dict(data["initial"]), tuple(map(int, data["finished"]))
             return cls(str(data["digest"]), initial, str(data["state"]), finished, has_failed=bool(data["has_failed"]))
-        except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError):
+        except ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError:
             return None
 
     def serialize(self) -> str:

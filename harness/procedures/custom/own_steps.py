@@ -234,6 +234,6 @@ def _parse_step(text: str) -> Step:
         if "title" in data:
             return RunCommand(data["title"], _NO_PROGRAM, cleanup=data["cleanup"])
         normalize_arguments(step := from_dict(data))
-    except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
+    except ValueError, TypeError, LookupError, AttributeError, RecursionError:
         return RunCommand("a step whose record is invalid", _NO_PROGRAM)
     return replace(step, arguments=_NO_PROGRAM) if isinstance(step, RunCommand) else step

@@ -122,7 +122,7 @@ class PythonProcedure:
         for parameters in ((*required, "options"), required):
             try:
                 inspect.signature(function).bind(*parameters)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 continue
             return parameters != required
         todo = f"define it as {self.function}({', '.join(required)}, options)"

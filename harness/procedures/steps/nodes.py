@@ -123,7 +123,7 @@ class ClearFiles(Step):
         require_node_arguments(self, view)
         try:
             return self._clear(executor, view)
-        except (BadInput, StepFailed):
+        except BadInput, StepFailed:
             # In a user's code, an unknown name is more likely a mistake than a deleted Node.
             if self.origin is not None or executor.view().node(self.node) is not None:
                 raise

@@ -161,7 +161,7 @@ def _decode(reply: Reply) -> tuple[list[Any], str]:
         for result in results:
             if result.get("error"):
                 return [], clean(f"{result['error']}: {result.get('details', '')}"[:200])
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return [], f"invalid response: {clean(reply.text[:200])}"
     return results, ""
 

@@ -277,7 +277,7 @@ class RestoreBackup(Step):
         """Return the differing rows and a new view, because a large copy takes minutes."""
         try:
             return _copy_and_compare(executor, view, self.database, self.file, self.digest), executor.view()
-        except (Refused, StepFailed):
+        except Refused, StepFailed:
             raise
         except OvnswapError as error:
             raise StepFailed(error.seen, why="no row was changed", todo=error.todo) from error
@@ -315,7 +315,7 @@ class RestoreBackup(Step):
             if failure is None:
                 return results, ""
             message = clean(f"{failure['error']}: {failure.get('details', '')}"[:300])
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise self._build_inconclusive(f"invalid response: {clean(reply.text[:200])}") from None
         if failure["error"] not in _CONFLICT_ERRORS:
             raise self._build_inconclusive(message)

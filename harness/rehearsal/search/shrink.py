@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
-from typing import TypeVar
 
 from harness.errors import BadInput
 from harness.rehearsal import single_run
@@ -19,7 +18,6 @@ from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.worker_pool import StopPredicate, never
 from harness.tape import Edit, ScheduleSource
 
-T = TypeVar("T")
 FailurePredicate = Callable[[RunSummary], bool]
 
 DEFAULT_MAX_RUNS = 200
@@ -190,7 +188,7 @@ def kind_of_choice(edit: Edit) -> str:
     return edit.name.partition(": ")[0]
 
 
-def minimize(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> list[T]:
+def minimize[T](items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> list[T]:
     """Return a subset of ``items`` that still ``fails`` and from which no single item can be removed.
 
     ``items`` must be known to fail. The algorithm is ddmin (Zeller and Hildebrandt, IEEE TSE 28(2), 2002).

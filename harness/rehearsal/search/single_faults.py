@@ -102,7 +102,7 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
         # Ctrl-C must end the rehearsal, instead of letting it continue with an incomplete list of points.
         except Interrupted:
             raise KeyboardInterrupt from None
-        except (StepFailed, Inconclusive):
+        except StepFailed, Inconclusive:
             pass
     points += _lowest_tolerance_points(log, plan)
     return sorted(points, key=lambda point: (point.step, point.position is Position.AFTER))

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TypeVar
 
 from markupsafe import Markup, escape
 
@@ -33,7 +32,6 @@ TICK_INTERVALS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200
 MAX_TICKS = 10
 """The maximum number of tick intervals on an axis."""
 
-T = TypeVar("T")
 
 WIDTH = 1000.0
 LABEL_COLUMN_WIDTH = 210.0
@@ -297,7 +295,7 @@ def configuration_intervals(
     return _to_intervals(changes, ended)
 
 
-def _to_intervals(changes: list[tuple[float, T]], ended: float) -> Iterator[tuple[float, float, T]]:
+def _to_intervals[T](changes: list[tuple[float, T]], ended: float) -> Iterator[tuple[float, float, T]]:
     """Convert (time, new value) pairs to (start, end, value) intervals. The last interval ends at ``ended``."""
     times = [*(at for at, _ in changes[1:]), ended]
     return ((start, end, value) for (start, value), end in zip(changes, times, strict=False))

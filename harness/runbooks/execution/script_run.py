@@ -121,7 +121,7 @@ def run_script(
                     why=str(long),
                     todo="store the value in a file instead of a variable",
                 ) from None
-            except (Over, Endless):
+            except Over, Endless:
                 pass
             except Unknown as unknown:
                 why = f"line {player.line}: {format_unsupported_command(str(unknown))}"

@@ -52,7 +52,7 @@ def _yaml_to_script(text: str) -> str:
         if re.search(r"\*\w[^\n]*\*\w[^\n]*\*\w", text):  # Nested aliases can expand exponentially and exhaust memory.
             return ""
         parts = [part for root in yaml.compose_all(text, Loader) for part in _walk_scalars(root, ())]
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return ""
     lines, first = [""] * (text.count("\n") + 2), ["set -e", "export GITHUB_ENV=/tmp/env GITHUB_OUTPUT=/tmp/env"]
     for keys, node in parts:

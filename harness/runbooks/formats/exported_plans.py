@@ -109,7 +109,7 @@ def read_export_releases(data: bytes) -> Versions | None:
     try:
         plan = upgrade_export(json.loads(embedded or "{}"), sets_deletion_cost=bool(relies_on_deletion_cost(data)))
         return parse_versions(plan["lab"]) if plan["lab"] else None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None  # read_export reports the damaged plan.
 
 
@@ -154,7 +154,7 @@ def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:
         plan = _build_plan(metadata, steps, view, lines[0], unclear)
         if plan.exported_steps is None and _DIGEST_LINE_PATTERN.findall(text) == [plan.digest]:
             plan = replace(plan, exported_steps=plan.steps)
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None
     return plan, at, unclear
 
@@ -205,7 +205,7 @@ def _read_script(text: str, view: ClusterView | None) -> ParsedExport | None:
         data = json.loads("".join(_PLAN_DATA_LINE_PATTERN.findall(text)))
         steps_by_seal = {fields.pop("seal"): from_dict(fields) for fields in data["steps"]}
         plain = {seal: step.as_dict() for seal, step in steps_by_seal.items()}
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None
     steps: list[Step] = []
     at: list[tuple[int, str]] = []
@@ -241,7 +241,7 @@ def _read_script(text: str, view: ClusterView | None) -> ParsedExport | None:
         )
     try:
         return _build_plan(data, steps, view, text.partition("\n")[0], unclear), at, unclear
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 
@@ -255,7 +255,7 @@ def _read_step_marker(section: list[str]) -> tuple[Step, dict[str, Any], str] | 
         data = json.loads(mark[1]) if mark else {}
         seal = data.pop("seal")
         return from_dict(data), data, seal
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

@@ -183,7 +183,7 @@ class FailureExplainer:
         stop = self._trace.stops[-1]
         failed = self._causes.find_failed_members(stop)
         # The guarded procedure also stops while a remaining member is down.
-        if not self._trace.lacks_handover or failed - {self._departing}:
+        if not self._trace.lacks_takeover or failed - {self._departing}:
             return None
         last = stop.step
         if last is None and isinstance(stop.error, Refused):  # Preflight checks also apply after a handover.
@@ -264,7 +264,7 @@ class FailureExplainer:
 
     def _adapt_to_joining_node(self, remedy: Remedy, change: Change | None) -> Remedy:
         """Return the fix for a procedure that adds a node. ``remedy`` is the general fix for ``change``."""
-        if change is not None and change.step is not None and change.step.attempt and self._trace.lacks_handover:
+        if change is not None and change.step is not None and change.step.attempt and self._trace.lacks_takeover:
             remedy = self._adapt_to_rerun(remedy, change)
         return remedy if self._departing else remedies.FOR_ADDITION.get(remedy, remedy)
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import dataclasses
 from dataclasses import dataclass
-from typing import Any, ClassVar, TypeAlias, get_args
+from typing import Any, ClassVar, get_args
 
-Server: TypeAlias = int | str
+type Server = int | str
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,7 +294,7 @@ class Call:
     seconds: float = 20.0
 
 
-Operation: TypeAlias = (
+type Operation = (
     Create
     | Join
     | Start
@@ -326,8 +326,8 @@ Operation: TypeAlias = (
     | CheckCluster
     | Call
 )
-Script: TypeAlias = tuple[Operation, ...]
-KINDS: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Operation)}
+type Script = tuple[Operation, ...]
+KINDS: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Operation.__value__)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -353,7 +353,7 @@ class View:
     SHORT: ClassVar[tuple[str, ...]] = ("process", "status", "role", "leader", "members")
 
 
-Views: TypeAlias = tuple[tuple[str, View], ...]
+type Views = tuple[tuple[str, View], ...]
 """The view of each server, with its name."""
 
 

@@ -239,7 +239,7 @@ def is_false_pass(failed: FormRun, other: FormRun, index: int) -> bool:
     action, unsafe_action = other.actions[index], failed.actions[index]
     if action.live_hosts == unsafe_action.live_hosts:
         return round(action.fault_age) >= REACTION_SECONDS
-    has_more_live_members = all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts))
+    has_more_live_members = all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts, strict=False))
     return not has_more_live_members
 
 
@@ -250,7 +250,7 @@ def compare_actions(failed: FormRun, other: FormRun, index: int) -> str:
     action, unsafe_action = other.actions[index], failed.actions[index]
     if action.live_hosts == unsafe_action.live_hosts:
         return f"it met the same members, {action.fault_age:.0f} s after the fault"
-    if all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts)):
+    if all(map(frozenset.issuperset, action.live_hosts, unsafe_action.live_hosts, strict=False)):
         return "it met more live members"
     return "it met other live members"
 

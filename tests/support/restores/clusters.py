@@ -81,7 +81,7 @@ class Cluster:
         """Return the IP address of each pod's port on the leader, or None if there is no leader."""
         try:
             ports = self.ports.read_ports(next(iter(self.find_leaders().values())))
-        except (OSError, StopIteration):
+        except OSError, StopIteration:
             return None
         return {name.removesuffix(".default"): addresses.split()[1] for name, addresses in ports.items()}
 

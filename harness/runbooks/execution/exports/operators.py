@@ -138,7 +138,7 @@ class _Operator(ABC):
         self._shell.clock.until = self._lab.now() + timeout
         try:
             return self._shell.run(text)
-        except (Over, Endless):
+        except Over, Endless:
             raise StepFailed(f"line {self._line} did not finish within {timeout:g} s") from None
 
     def _take_output(self) -> str:

@@ -42,6 +42,6 @@ def _measure_stalls(case: Case) -> tuple[float, ...]:
     """Return the longest stall of each database, or () unless the text completes the change by itself."""
     try:
         summary = single_run.run(case)
-    except (UnsupportedExport, WaitTimeout):
+    except UnsupportedExport, WaitTimeout:
         return ()
     return summary.stalls if summary.ends == ("done",) and summary.verdict is Verdict.DONE else ()

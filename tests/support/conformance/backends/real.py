@@ -272,7 +272,7 @@ class RealRaftBackend:
             results = connection.request("transact", [database, operation], seconds)
         except TimeoutError:
             return NO_ANSWER
-        except (jsonrpc.Refused, OSError):
+        except jsonrpc.Refused, OSError:
             return REFUSED
         finally:
             connection.close()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from tests.support.conformance.language import Bridge, CutAt, OneWay, Operation, Partition, Script
 
@@ -18,7 +17,7 @@ LASTING = "what lasts"
 process, its configuration and the rows that it serves.
 """
 
-Allowed: TypeAlias = Mapping[str, tuple[str, ...]]
+type Allowed = Mapping[str, tuple[str, ...]]
 """The allowed replies for each release family. A nondeterministic operation has more than one."""
 
 
@@ -30,8 +29,8 @@ class ExpectedReply:
     allowed: Allowed | None
 
 
-Step: TypeAlias = Operation | ExpectedReply
-Replies: TypeAlias = str | tuple[str, ...]
+type Step = Operation | ExpectedReply
+type Replies = str | tuple[str, ...]
 
 
 def expect(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from fake_raft.disk import Header, Record
 from harness.cluster import MemberStatus
@@ -62,9 +62,9 @@ class LogEvent(NamedTuple):
     text: str
 
 
-FileEvent: TypeAlias = Opened | Written | Rewritten
-ReplyEvent: TypeAlias = CommandEvent | StatusEvent
-Event: TypeAlias = FileEvent | ReplyEvent | LogEvent
+type FileEvent = Opened | Written | Rewritten
+type ReplyEvent = CommandEvent | StatusEvent
+type Event = FileEvent | ReplyEvent | LogEvent
 
 
 @dataclass(slots=True)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from fake_raft import elections, membership, replication
-from fake_raft.disk import Disk, Header, Record
+from fake_raft.disk import RECORD_TYPES, Disk, Header, Record
 from fake_raft.messages import Envelope, Message, VoteRequest
 from fake_raft.profile import Profile
 from fake_raft.server import MESSAGE_HANDLERS, TERM_CHECKED_MESSAGES, Server
@@ -77,7 +77,7 @@ class Node:
         sent: list[QueuedMessage] = []
         self.state.needs_connection_update = False
         for effect in self.server.finish():
-            if isinstance(effect, Record | Rewrite):
+            if isinstance(effect, (*RECORD_TYPES, Rewrite)):
                 written.append(effect)
             elif type(effect) is tuple:
                 _, envelope, message, _ = effect  # type: ignore[misc]
