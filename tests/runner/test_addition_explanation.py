@@ -143,7 +143,9 @@ def test_restart_with_two_voters_names_steps_of_addition() -> None:
 
 @pytest.mark.parametrize("function", [add_and_always_delete_files, add_and_always_clear_files])
 def test_rerun_that_clears_files_of_new_member_is_advised_to_omit_step(function) -> None:
-    assert _run(function, "15:before:operator-dies").explanation.fix == remedies.KEEP_NEW_FILES.format_for_python()
+    # Between two steps, the reviewed plan would continue. Only a kill within a step makes the function plan again.
+    assert _run(function, "15:before:operator-dies").explanation is None
+    assert _run(function, "14:during:operator-dies").explanation.fix == remedies.KEEP_NEW_FILES.format_for_python()
 
 
 def test_repeated_address_in_first_attempt_is_not_blamed_on_rerun() -> None:
