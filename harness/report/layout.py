@@ -16,7 +16,7 @@ _WORD = re.compile(r"""(?:[^\s'"\\]|'[^']*'|"(?:[^"\\]|\\.)*"|\\.)+""")
 
 _SUBCOMMANDS = (
     "abort|apply|backup|check|collect|completion|convert|explain|gate|guide|history|init|lab|lint|lock|plan|rehearse"
-    "|resume|status|verify"
+    "|replay|resume|status|verify"
 )
 """The subcommands of ovnswap. They distinguish a command from a sentence such as "ovnswap cannot read the file"."""
 

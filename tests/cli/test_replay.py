@@ -174,9 +174,12 @@ def test_gated_plan_replays_without_its_file(name: str, change_machine: Callable
 
 def test_recorded_plan_does_not_run_its_programs() -> None:
     marker = Path("marker").absolute()
-    plan = Plan("runbook", "remove", Target(OLD_NODE, "172.18.0.4"), None, (steps.RunCommand(("touch", str(marker))),))
+    step = steps.RunCommand("create the marker", ("touch", str(marker)))
+    plan = Plan("runbook", "remove", Target(OLD_NODE, "172.18.0.4"), None, (step,))
     store_run(request=PlanRequest.from_fixed_plan(plan))
-    assert SAME_TRACE in ovnswap("replay", "--report", "out").stderr
+    result = ovnswap("replay", "--report", "out")
+    assert SAME_TRACE in result.stderr
+    assert step.name in result.stdout
     assert not marker.exists()
 
 

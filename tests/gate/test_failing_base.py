@@ -78,7 +78,7 @@ def test_failure_is_inherited_although_change_numbers_shift(base, tmp_path):
     repository.edit(SCRIPT, "node=", f"{ANNOTATE}node=")
     result = gate(repository, 0, *NODE_LOSS)
     assert result["coverage"]["cellsTried"] == result["coverage"]["cells"] > 0
-    replay = result["pullRequest"]["inherited"][0]["replay"]
+    replay = f"ovnswap replay {result['pullRequest']['inherited'][0]['id']}"
     assert replay in repository.output
     assert replay in read_visible_summary(repository).partition("[!WARNING]")[2]
 

@@ -104,9 +104,8 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
     command = next(line for line in gate.stdout.splitlines() if line.startswith("next: ovnswap replay"))
     replay = ovnswap(*shlex.split(command)[2:])
     assert (replay.exit_code, "L2" in replay.stdout) == (1, True)
-    arguments = shlex.split(json.loads(Path("reports/gate.json").read_text())["subjects"][0]["stories"][0]["replay"])[
-        1:
-    ]
+    (subject,) = json.loads(Path("reports/gate.json").read_text())["subjects"]
+    arguments = shlex.split(subject["stories"][0]["replay"])[1:]
     arguments.remove("--no-faults")
     rehearsal = ovnswap(*arguments, "--faults", "clock", "--jobs", "1", "--runs", "1")
     assert (rehearsal.exit_code, "L2" in rehearsal.stderr) == (1, True)

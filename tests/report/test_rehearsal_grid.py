@@ -17,8 +17,9 @@ from harness.cluster.runs.events import Event
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.replay import format_replay
 from harness.rehearsal.statistics import RehearsalTally
+from harness.rehearsal.verdict import FAILING_VERDICTS, Verdict
 from harness.report.page import render
 from harness.report.page.document import Grid, GridCell
 from harness.report.rehearsal.page import build_grid
@@ -71,7 +72,10 @@ def test_cell_keeps_worst_run_in_any_order(worse: dict[str, object], better: dic
     runs = faulty_run("9:during:crash@ams-2", **worse), faulty_run("9:before:crash@ams-1", **better)
     for ordered in permutations(runs):
         (row,) = (row for row in build_grid(build_rehearsal(ordered), STEPS).rows if row.worst)
-        assert row.worst.replay.endswith("--at 9:during:crash@ams-2")
+        if runs[0].verdict in FAILING_VERDICTS:
+            assert row.worst.replay == format_replay(runs[0]) != format_replay(runs[1])
+        else:
+            assert row.worst.replay.endswith("--at 9:during:crash@ams-2")
 
 
 @pytest.mark.parametrize(
@@ -127,7 +131,8 @@ def test_grid_shows_markup_in_input_as_text() -> None:
     markup = '"></textarea><img src=x>'
     stuck = faulty_run("1:before:crash@ams-1", verdict=Verdict.STUCK, problems=build_reasons(f"reason {markup}"))
     page = build_page((stuck,))
-    rehearsal = build_rehearsal((stuck,), options=ReplayArguments(f"file {markup}"))
+    passed = faulty_run("1:before:pause@ams-1")  # Only the command of a run without an ID contains the file's name.
+    rehearsal = build_rehearsal((stuck, passed), options=ReplayArguments(f"file {markup}"))
     html = Reader(render(replace(page, grid=build_grid(rehearsal, [RunCommand(f"title {markup}", ("true",))]))))
     assert not html.named("img")
     assert all(f"{place} {markup}" in html.text for place in ("title", "reason", "file"))
@@ -147,8 +152,8 @@ def test_replay_command_reproduces_result_of_cell(tmp_path: Path, options: tuple
     cells = CELL.findall((tmp_path / "report.html").read_text())
     assert outcomes <= {result.partition(",")[0] for _, _, result, _ in cells}
     for step, fault, result, command in cells:
-        assert re.search(rf"--at {step}:[^:]+:{fault}\b", command)
         replayed = json.loads(ovnswap(*shlex.split(unescape(command))[1:], "-o", "json").stdout)
+        assert re.search(rf"--at {step}:[^:]+:{fault}\b", replayed["replay"])
         expected = Verdict(replayed["ends"]).label
         if replayed["ends"] != "void":
             expected += f", write stall {format_seconds(max(replayed['longestStallSeconds'].values()))}"

@@ -9,6 +9,7 @@ import click
 
 from harness import __version__
 from harness.cli.commands.rehearse import exit_unless_passed, report_releases, run_once, run_script
+from harness.cli.help_text import SectionCommand
 from harness.cli.options.common import PATH, output_options
 from harness.cli.options.stubs import select_stubs
 from harness.cli.output import check_writable, print_message
@@ -21,7 +22,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.util.quoting import clean, word
 
 
-@click.command()
+@click.command(cls=SectionCommand)
 @click.argument("run_id", metavar="[ID]", default="")
 @click.option("--report", type=PATH, metavar="DIR", help="Read the run from this report directory.")
 @click.option(
