@@ -13,7 +13,7 @@ import re
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from itertools import starmap
 from pathlib import Path
@@ -122,7 +122,10 @@ def save_records(runs: Sequence[tuple[FinishedRun, ReplayArguments]], report: Pa
             with suppress(OSError):
                 (report / RECORDS_FILE).unlink()
         return
-    records = {record.id: _JSON.encode(record) for record in starmap(_build_record, runs)}
+    records: dict[str, Any] = {}
+    for record in starmap(_build_record, runs):
+        # Two files can fail with the same trace. Keep the first, because it is replayed by default.
+        records.setdefault(record.id, _JSON.encode(record))
     text = json.dumps({"format": FORMAT_VERSION, "runs": list(records.values())}) + "\n"
     if report is not None:
         try:
@@ -209,9 +212,23 @@ def _parse_record(path: Path, data: Any) -> ReplayRecord:
             if fault.fault_name != FAILED_CALL:  # Only scripts have this fault, so the catalogue does not list it.
                 PlannedFault.parse(str(fault))
         case = record.case.with_schedule(tape.parse(record.schedule))
-        open_lab(case).close()  # The fields can have valid types, but contradict each other.
         export = _JSON.decode(ExportedText | None, record.export)
+        _require_database_files(case.spec)
+        # The fields can have valid types, but contradict each other.
+        with closing(open_lab(case)) as lab:
+            if export is not None:
+                export.create_operator(lab)
         return replace(record, case=replace(case, export=export))
+
+
+def _require_database_files(spec: ClusterSpec) -> None:
+    for file in spec.files:
+        if not file.path.is_file():
+            raise BadInput(
+                f"{file.path} not found",
+                why="the run started from this database file, and a record does not contain it",
+                todo="copy the file to that path",
+            )
 
 
 def _check_cluster(spec: ClusterSpec) -> None:

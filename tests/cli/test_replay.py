@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import socket
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -165,11 +166,15 @@ def test_gated_plan_replays_without_its_file(name: str, change_machine: Callable
     if name == "plan.sh":  # The run of an unedited JSON plan does not depend on the file.
         assert "missing or has changed" in ovnswap("replay", "--report", "download").stderr
         marker, records = Path("marker").absolute(), Path("download/replays.json")
-        text = records.read_text().replace("\\nns=", f"\\n/bin/touch {marker}; echo x >{marker}\\nns=")
-        assert str(marker) in text
-        records.write_text(text)
-        assert ovnswap("replay", "--report", "download").exit_code != 70
-        assert not marker.exists()
+        original = records.read_text()
+        for command in (f"/bin/touch {marker}", f"echo x >{marker}"):
+            records.write_text(original.replace("\\nns=", f"\\n{command}; ns="))
+            assert str(marker) in records.read_text()
+            assert ovnswap("replay", "--report", "download").exit_code == 1
+            assert not marker.exists()
+        # An added line moves the steps away from their recorded lines.
+        records.write_text(original.replace("\\nns=", "\\ntrue\\nns="))
+        assert "damaged" in error_message(ovnswap("replay", "--report", "download"))
 
 
 def test_recorded_plan_does_not_run_its_programs() -> None:
@@ -180,6 +185,31 @@ def test_recorded_plan_does_not_run_its_programs() -> None:
     result = ovnswap("replay", "--report", "out")
     assert SAME_TRACE in result.stderr
     assert step.name in result.stdout
+    assert not marker.exists()
+
+
+def test_replay_ignores_configured_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    step = steps.RunCommand("list the pods", ("kubectl", "get", "pods"))
+    plan = Plan("runbook", "remove", Target(OLD_NODE, "172.18.0.4"), None, (step,))
+    store_run(request=PlanRequest.from_fixed_plan(plan))
+    marker, kubectl = Path("marker").absolute(), Path("kubectl").absolute()
+    kubectl.write_text(f"#!/bin/sh\n: >{marker}\n")
+    kubectl.chmod(0o755)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        config = {
+            "current-context": "mock",
+            "contexts": [{"name": "mock", "context": {"cluster": "mock", "user": "mock"}}],
+            "clusters": [{"name": "mock", "cluster": {"server": f"http://127.0.0.1:{server.getsockname()[1]}"}}],
+            "users": [{"name": "mock", "user": {}}],
+        }
+        Path("kubeconfig").write_text(json.dumps(config))
+        monkeypatch.setenv("KUBECONFIG", str(Path("kubeconfig").absolute()))
+        monkeypatch.setenv("PATH", str(kubectl.parent), prepend=":")
+        monkeypatch.setenv("OVNSWAP_BACKEND", "kube")
+        assert SAME_TRACE in ovnswap("replay", "--report", "out").stderr
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
     assert not marker.exists()
 
 
@@ -224,6 +254,21 @@ def test_damaged_record_gets_one_error(edit: Callable[[dict[str, Any]], object])
     edit_record(edit)
     result = ovnswap("replay", "--report", "out")
     assert (result.exit_code, bool(error_message(result))) == (2, True), result.output
+
+
+def test_missing_database_file_is_named() -> None:
+    store_run()
+    file = {"database": "nb", "path": "copies/nb.db", "digest": "0" * 64}
+    edit_record(lambda run: run["case"]["spec"].update(files=[file]))
+    message = error_message(ovnswap("replay", "--report", "out"))
+    assert "copies/nb.db not found" in message
+    assert "--from" not in message
+
+
+def test_first_file_is_replayed_if_two_have_same_trace() -> None:
+    run = single_run.run(Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1)))
+    replay_records.save_records([(run, ReplayArguments(name)) for name in ("first.json", "second.json")], None)
+    assert replay_records.find_record("", None).code == "first.json"
 
 
 def test_lookup_rejects_missing_unknown_ambiguous_and_truncated_records() -> None:
