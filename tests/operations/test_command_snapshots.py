@@ -141,6 +141,11 @@ def test_output_matches_snapshot(name: str, tmp_path: Path) -> None:
     record(name, OFFLINE[name], ovnswap(*OFFLINE[name]), tmp_path)
 
 
+def test_replay_output_matches_snapshot(tmp_path: Path) -> None:
+    ovnswap(*OFFLINE["gate"])
+    record("replay", ("replay",), ovnswap("replay"), tmp_path)
+
+
 def test_gate_snapshot_is_same_on_busy_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.cli.output.PROGRESS_INTERVAL", 0.0)
     result = ovnswap(*OFFLINE["gate"])
@@ -208,4 +213,4 @@ def test_command_keeps_words_whole_at_80_columns(
 
 
 def test_every_command_has_output_snapshot() -> None:
-    assert {*OFFLINE, *AFTER_KILLED_RUN, "backup", "collect", "completion"} == set(COMMANDS)
+    assert {*OFFLINE, *AFTER_KILLED_RUN, "backup", "replay", "collect", "completion"} == set(COMMANDS)
