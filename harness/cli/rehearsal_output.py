@@ -44,13 +44,12 @@ from harness.report import json_data
 from harness.report.rehearsal.baseline import Baseline, record_baseline
 from harness.report.rehearsal.brief import format_first_failure
 from harness.report.rehearsal.decision import build_decision
-from harness.report.rehearsal.decision_text import decision_lines, rehearsal_lines
+from harness.report.rehearsal.decision_text import rehearsal_lines
 from harness.report.rehearsal.json_data import rehearsal_data
 from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
 from harness.report.rehearsal.text import (
     describe_fault_plans,
-    detail_lines,
     estimate_lines,
     find_worst_failure,
     step_lines,
@@ -267,8 +266,8 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Basel
     with suppress(Halted), allow_interruption():
         for failing in rehearsal.tally.failures[:MAX_TRACED_FAILURES] if rehearsal.backend == "sim" else ():
             recordings.append(single_run.run_recorded(failing.shortest_run.case)[1])
-    decision, steps = build_decision(rehearsal, baseline), step_lines(rehearsal, baseline.plan.steps)
-    lines = [*decision_lines(decision), "", *detail_lines(rehearsal), "", *steps]
+    lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=True)
+    lines += ["", *step_lines(rehearsal, baseline.plan.steps)]
     try:
         write_atomically(directory / "report.txt", "\n".join(lines) + "\n")
         page = rehearsal_page(rehearsal, baseline, recordings, origin)

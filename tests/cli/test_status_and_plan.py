@@ -104,10 +104,10 @@ def test_documented_add_plan_matches_documented_commands(tmp_path: Path) -> None
 def test_plan_shows_quorum_loss_only_for_documented_procedure() -> None:
     documented = ovnswap("plan", "remove", OLD_NODE, "--procedure", "documented", *TEXT).stdout
     assert re.search(r"(?m)^10 .*NO QUORUM.* NODE_IPS of ovn-central$", documented)
-    assert "tolerated: nb NO QUORUM (step 10), sb NO QUORUM (step 10)" in " ".join(documented.split())
+    assert "fault tolerance: nb NO QUORUM (step 10), sb NO QUORUM (step 10)" in " ".join(documented.split())
     guarded = ovnswap("plan", "remove", OLD_NODE, *TEXT, "-v").stdout
     assert "NO QUORUM" not in guarded
-    assert "tolerated: nb 0 (step 6), sb 0 (step 6)" in " ".join(guarded.split())
+    assert "fault tolerance: nb 0 (step 6), sb 0 (step 6)" in " ".join(guarded.split())
 
 
 def test_status_step_between_two_kicks_is_not_safe_point() -> None:
