@@ -107,7 +107,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         "points"
     )
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
-    baseline = record_baseline(request.case)
+    baseline = record_baseline(request.case, origin.view)
     with stop_on_signals() as stop:
         with worker_pool.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in estimate_lines(replace(request, pool=pool), cases):

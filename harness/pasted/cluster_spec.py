@@ -104,6 +104,8 @@ class LabFromFiles:
     """The database sizes. They are not in ``spec``, because the gate's time limits assume small databases."""
     leaders: tuple[str, ...] = ()
     """The leaders of nb and sb, if both are known. They are not in ``spec``, because the gate varies the leaders."""
+    view: ClusterView | None = None
+    """The cluster in the files. Unlike the lab, it has the real number of DaemonSet pods."""
 
     @property
     def assumptions(self) -> tuple[str, ...]:
@@ -227,6 +229,7 @@ def spec_from_files(
         collected_at,
         _database_sizes(databases, view),
         _find_leaders(view, spec),
+        view,
     )
 
 

@@ -45,6 +45,11 @@ class Durations:
     def total(self) -> float:
         return sum(self.seconds)
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether ``total`` covers the whole plan."""
+        return bool(self.seconds) and not self.stop_reason
+
     def format_step_duration(self, number: int) -> str:
         """Format the duration of step ``number`` for a table."""
         return format_clock_with_hours(self.seconds[number - 1]) if number <= len(self.seconds) else "-"

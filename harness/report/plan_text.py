@@ -170,7 +170,7 @@ def header_lines(
 
     ``details`` adds the checks that passed and the reason for the order of the steps.
     """
-    duration = f", {format_minutes(durations.total)}" if durations.seconds and not durations.stop_reason else ""
+    duration = f", {format_minutes(durations.total)}" if durations.is_complete else ""
     procedure = "" if plan.procedure == ProcedureName.GUARDED else f", {plan.procedure} procedure"
     steps = format_count(len(rows), "step")
     state = "REFUSED by the preflight checks: " if plan.refusals else ""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,8 +17,9 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Stall
 from harness.report.page import render
 from harness.report.plan_changes import Change, change_lines, list_changes
+from harness.report.rehearsal.baseline import record_baseline
 from harness.report.rehearsal.decision import Decision, build_decision
-from tests.support.cli import OLD_NODE, ovnswap
+from tests.support.cli import OLD_NODE, TRANSCRIPTS_DIR, ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, labeled, mentions
 from tests.support.rehearsal_page import (
@@ -65,6 +68,14 @@ def test_terminal_and_top_of_page_show_same_decision_without_fault_names() -> No
 def test_only_complete_pass_on_own_cluster_is_recommended(changes: dict[str, Any]) -> None:
     assert decide().recommendation.startswith("Go ahead")
     assert "Go ahead" not in decide(**changes).recommendation
+
+
+@pytest.mark.slow
+def test_duration_names_pause_between_steps_only_if_rehearsal_had_one() -> None:
+    baseline = record_baseline(CASE)
+    for pace in (0.0, 25.0):
+        decision = build_decision(build_rehearsal(case=replace(CASE, pace=pace)), baseline)
+        assert ("25 s between steps" in dict(decision.answers)["takes"]) == bool(pace)
 
 
 def test_summary_explains_harm_only_if_runs_had_any() -> None:
@@ -134,3 +145,31 @@ def test_plan_and_rehearsal_print_same_table() -> None:
     assert mentions(table, "NODE_IPS", OLD_NODE)
     assert table in planned
     assert mentions(labeled(rehearsed, "takes")[0], "minutes")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("strategy", "unit"), [("RollingUpdate", "hours"), ("OnDelete", "minutes")])
+def test_plan_and_rehearsal_state_same_duration_for_large_cluster(tmp_path: Path, strategy: str, unit: str) -> None:
+    lines = (TRANSCRIPTS_DIR / "clusters" / "version-1.txt").read_text().splitlines(keepends=True)
+    (index,) = (index for index, line in enumerate(lines) if line.startswith('{"kind":"DaemonSet"'))
+    lines[index] = re.sub(r'(Scheduled|Available|Ready)":4', r'\1":900', lines[index]).replace(
+        "RollingUpdate", strategy
+    )
+    (file := tmp_path / "cluster.txt").write_text("".join(lines))
+    (summary,) = labeled(ovnswap("plan", "remove", OLD_NODE, str(file)).stdout, "plan")
+    duration = summary.rpartition(", ")[2]
+    assert duration.endswith(unit)
+    options = ("--runs", "1", "--jobs", "1", "--report", str(tmp_path))
+    (takes,) = labeled(ovnswap("rehearse", "remove", OLD_NODE, str(file), *options).stdout, "takes")
+    assert takes.startswith(f"About {duration}.")
+    assert mentions(Reader((tmp_path / "report.html").read_text()).text, takes)
+
+
+@pytest.mark.slow
+def test_duration_is_labeled_as_lab_time_if_original_cluster_has_no_estimate() -> None:
+    spec = replace(CASE.spec, nodes=(*CASE.spec.nodes, ("ams-4", "10.7.0.4")), spares=1)
+    case = replace(CASE, request=PlanRequest("guarded", "add", "ams-4"), spec=spec)
+    without_new_node = build_baseline().view
+    for original, is_lab_time in ((None, False), (without_new_node, True)):
+        decision = build_decision(build_rehearsal(case=case), record_baseline(case, original))
+        assert ("in the lab" in dict(decision.answers)["takes"]) == is_lab_time

@@ -397,7 +397,9 @@ def _rehearse(
                 from harness.cli import kind_rehearsal
             request = replace(request, case=replace(case, planned_faults=planned_faults))
             context.exit(kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
-        context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions, source.is_stated)))
+        context.exit(
+            _run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions, source.is_stated, view=lab.view))
+        )
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
         raise

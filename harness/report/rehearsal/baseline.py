@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.cluster import ClusterView
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.runs.recording import Recording
+from harness.errors import BadInput, Refused
+from harness.procedures.custom.python_procedure import ProcedureError
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
 
 
 @dataclass(frozen=True, slots=True)
 class Baseline:
-    """A plan, the lab before its first step, and the result and the timeline of its simulated run without faults."""
+    """A plan, the lab before its first step, and the result and the timeline of its simulated run without faults.
+
+    ``estimate`` has the durations that ``ovnswap plan`` prints for the cluster that the lab was modeled on.
+    """
 
     plan: Plan
     view: ClusterView
     run: RunSummary
     recording: Recording
+    estimate: Durations = UNKNOWN_DURATIONS
 
     @property
     def step_seconds(self) -> dict[int, float]:
@@ -35,8 +43,21 @@ class Baseline:
         }
 
 
-def record_baseline(case: Case) -> Baseline:
+def record_baseline(case: Case, original: ClusterView | None = None) -> Baseline:
+    """Run ``case`` without faults. ``original`` is the cluster that its lab was modeled on, if there is one."""
     with closing(open_lab(case)) as lab:
         view = lab.view()
         plan = build_plan(case.request, view, lab.files)
-    return Baseline(plan, view, *single_run.run_recorded(case))
+        estimate = estimate_durations(plan, view) if original is None else _estimate_original(case, original, lab.files)
+    return Baseline(plan, view, *single_run.run_recorded(case), estimate=estimate)
+
+
+def _estimate_original(case: Case, original: ClusterView, inspect_files: FileInspector) -> Durations:
+    # The lab's releases include the overrides from the command line, which can change the order of the steps.
+    view = replace(original, versions=case.spec.versions)
+    try:
+        # Plan again, because the number of pods that restart concurrently depends on the size of the cluster.
+        plan = build_plan(case.request, view, inspect_files)
+    except BadInput, ProcedureError, Refused:  # For example, only the lab has the new node.
+        return UNKNOWN_DURATIONS
+    return estimate_durations(plan, view)

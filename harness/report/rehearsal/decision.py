@@ -90,10 +90,16 @@ def _describe_duration(rehearsal: Rehearsal, baseline: Baseline) -> str:
     seconds = baseline.step_seconds
     if len(seconds) < len(baseline.plan.steps):
         return "Unknown, because the change did not finish even without a fault."
-    text = f"About {format_minutes(sum(seconds.values()))} in the lab"
+    if baseline.estimate.is_complete:
+        text, caveat = f"About {format_minutes(baseline.estimate.total)}", "A real cluster can take longer."
+    else:
+        text = f"About {format_minutes(sum(seconds.values()))} in the lab"
+        caveat = "A real cluster can take much longer, especially with many nodes."
+    if rehearsal.case.pace:
+        text += f", plus {format_seconds(rehearsal.case.pace)} between steps"
     if rehearsal.command_step_count:
         text += f", plus {count_noun(rehearsal.command_step_count, 'command step')}"
-    return f"{text}. A real cluster can take longer, especially with many nodes."
+    return f"{text}. {caveat}"
 
 
 def _list_pod_impacts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[str]:

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
-from harness.cluster import Versions
+from harness.cluster import ClusterView, Versions
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.running_releases import describe_unexamined, find_unexamined
 from harness.cluster.spec import ClusterSpec
@@ -23,17 +23,19 @@ UNCOPIED_LABEL = "not copied to the lab"
 
 @dataclass(frozen=True, slots=True)
 class LabOrigin:
-    """The age and the gaps of the files that a lab was modeled on.
+    """The age, the gaps and the content of the files that a lab was modeled on.
 
     Attributes:
         collected_at: The time at which the newest cluster file was collected, or None if no file records it.
         assumptions: One sentence for each value that was assumed because the files lack it.
         is_stated: Whether ovnswap.toml supplied the lab's defaults.
+        view: The cluster that the files describe, or None if they have no Raft status.
     """
 
     collected_at: datetime | None = None
     assumptions: tuple[str, ...] = ()
     is_stated: bool = False
+    view: ClusterView | None = None
 
 
 UNKNOWN_ORIGIN = LabOrigin()

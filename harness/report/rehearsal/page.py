@@ -97,9 +97,9 @@ _ROLE_NAMES = {
     "sb-follower": "an sb follower",
 }
 
-_HEADINGS = ("step", "title", "takes", "fault tolerance", "fault types tried")
+_HEADINGS = ("step", "title", "lab time", "fault tolerance", "fault types tried")
 _LEGEND = (
-    '"Takes" is minutes and seconds in the simulated run without faults. "Fault tolerance" is the forecast number '
+    '"Lab time" is minutes and seconds in the simulated run without faults. "Fault tolerance" is the forecast number '
     "of server failures that nb/sb can survive (worst case > at the end of the step). The forecast is cautious, "
     "so it can be lower than in the simulated run, which determines the exposure below."
 )
