@@ -104,6 +104,12 @@ def test_stall_risk_says_how_it_ends(ending: dict[str, bool], outlook: str) -> N
     assert ("Heals" in risk.outlook) == (not ending)
 
 
+@pytest.mark.parametrize("fault", ["restart", "crash", "one-way", "blocked-raft-ports"])
+def test_risk_names_affected_node_once(fault: str) -> None:
+    (risk,) = decide((faulty_run(f"1:before:{fault}@ams-1", stalls=(3.0, 71.0)),), exposure=None).risks
+    assert risk.condition.count("node") == 1
+
+
 def test_risks_include_longest_quorum_loss() -> None:
     runs = (replace(CRASH, without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
     (risk,) = decide(runs, exposure=None).risks

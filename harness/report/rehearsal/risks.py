@@ -147,10 +147,15 @@ def _describe_alternatives(names: list[str]) -> str:
 def _describe_fault(name: str) -> str:
     fault = catalogue.get_fault(name)
     if fault in catalogue.MISCONFIGURATIONS:
-        return f"on the new node, {fault.description}"
-    if fault.operator_fault is None:
-        return f"on one node, {fault.description}"
-    return fault.description
+        node = "the new node"
+    elif fault.operator_fault is None:
+        node = "one node"
+    else:
+        return fault.description
+    # The catalogue describes a fault without its target, so the reader needs to know that it affects a single node.
+    if "the node" in fault.description:
+        return fault.description.replace("the node", node, count=1)
+    return f"on {node}, {fault.description}"
 
 
 def _to_sentence(text: str) -> str:
