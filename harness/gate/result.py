@@ -234,7 +234,7 @@ class GateResult:
     approved_regressions: tuple[str, ...] = ()
     selection: CaseSelection = ALL_CASES
     """The fault types and the shard to which the runs were limited."""
-    handover_runs: int = 0
+    takeover_runs: int = 0
     """The number of runs in which the guarded procedure took over from a resumable procedure."""
     skipped_steps: tuple[str, ...] = ()
     """The procedure's own steps that any of those runs skipped."""

@@ -270,7 +270,7 @@ class StageRunner:
     def result(self, subject: Subject, digest: str) -> GateResult:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
         runs, counted, deciding = self._runs, self.counted_runs, self._deciding_runs
-        handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
+        takeovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
@@ -299,8 +299,8 @@ class StageRunner:
             coverage=(len(self._covered), combinations),
             selection=self._settings.selection,
             has_run_limit=self._settings.runs is not None,
-            handover_runs=len(handovers),
-            skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
+            takeover_runs=len(takeovers),
+            skipped_steps=tuple(dict.fromkeys(step for skipped in takeovers for step in skipped)),
         )
         if self._base is not None:
             self._base.add_comparison(result, counted)

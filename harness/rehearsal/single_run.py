@@ -153,7 +153,7 @@ class RunSummary:
     unobserved: float = 0.0
     """The time during which the quorum of a real cluster was unknown. ``at_zero`` and ``without`` do not include it."""
     skipped_steps: tuple[str, ...] | None = None
-    """The procedure's own steps that a takeover to the guarded procedure skipped, or None if there was no takeover."""
+    """The procedure's own steps that a takeover by the guarded procedure skipped, or None if there was no takeover."""
     switch_restarts: SwitchRestarts | None = None
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
     leftovers: tuple[Violation, ...] = ()

@@ -226,7 +226,7 @@ class RehearsalTally:
         exempt_damage: The names of the faults of the exempt runs, by the worst damage of each run.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
         skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
-        skipped_steps: The procedure's own steps that a handover to the guarded procedure skipped in any run.
+        skipped_steps: The procedure's own steps that a takeover by the guarded procedure skipped in any run.
     """
 
     def __init__(self) -> None:

@@ -32,7 +32,7 @@ QUALIFIERS = {
     "command steps not executed": {"command_step_count": 3},
     "--accept-stall": {"waived_steps": tuple(range(1, 40))},
     "approv": {"approval": "gate-approvals.txt:1: " + "a long reason " * 20},
-    "skipped step": {"handover_runs": 2, "skipped_steps": ("Cordon at runbooks/ours.py:12",) * 9},
+    "skipped step": {"takeover_runs": 2, "skipped_steps": ("Cordon at runbooks/ours.py:12",) * 9},
     "309 s": {"metrics": replace(METRICS, stall_seconds={"a": 309.0}, skipped_handovers=SkippedHandovers(1))},
     "lint": {"findings": (FINDING,)},
     "shard 2/3": {"selection": CaseSelection(("crash", "operator-dies"), Shard.parse("2/3"))},
@@ -108,8 +108,8 @@ def test_next_command_mentions_runs_only_if_it_was_given(has_run_limit: bool) ->
 
 
 def test_limits_say_whose_steps_finished_interrupted_runs() -> None:
-    lines = format_briefly(replace(PASS, handover_runs=4))
-    assert "limits: ovnswap's built-in steps, not yours, finished 4 interrupted runs" in lines
+    lines = format_briefly(replace(PASS, takeover_runs=4))
+    assert "limits: the guarded procedure took over in 4 runs" in lines
 
 
 def test_short_help_lists_base_option() -> None:

@@ -75,7 +75,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "depth": result.depth.value,
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
-        "handover": {"runs": result.handover_runs, "skippedSteps": list(result.skipped_steps)},
+        "handover": {"runs": result.takeover_runs, "skippedSteps": list(result.skipped_steps)},
         "sample": result.is_sample,
         "shard": str(result.selection.shard) if result.selection.shard.count > 1 else None,
         "selectedFaults": list(result.selection.faults) or None,

@@ -24,8 +24,8 @@ from harness.gate.report.verdict import (
     count_failed_runs,
     count_fault_free_failures,
     describe_accepted_failures,
-    describe_handovers,
     describe_outcome,
+    describe_takeovers,
     describe_tested,
     list_accepted_failures,
     list_accepted_gaps,
@@ -370,7 +370,7 @@ def _list_approvable(result: GateResult) -> Iterator[str]:
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
-    """Return the stubs, waiver, handovers and approval on which the verdict relies, its cluster, and its warnings."""
+    """Return the stubs, waiver, takeovers and approval on which the verdict relies, its cluster, and its warnings."""
     limits = [describe_stubs(result.subject.stubs)] if result.subject.stubs else []
     if result.subject.substitution:
         limits.append(f"run with nodes that the gate filled in, because {result.subject.substitution}")
@@ -381,9 +381,9 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(describe_command_steps(result.command_step_count))
     if result.waived_steps and not result.has_unaccepted_waiver:
         limits.append(result.waiver_description)
-    if result.handover_runs:
+    if result.takeover_runs:
         skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
-        limits.append(describe_handovers(result) + skipped)
+        limits.append(describe_takeovers(result) + skipped)
     if result.approval:
         approved = "change" if result.approved_failures or result.approved_gaps else "difference from the baseline"
         limits.append(f"the {approved} is approved in {result.approval}")

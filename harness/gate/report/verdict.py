@@ -116,15 +116,15 @@ def _list_coverage(result: GateResult) -> Iterator[Remark]:
         yield Remark(label, f"{count} with one fault-free run each", count)
 
 
-def describe_handovers(result: GateResult) -> str:
-    return f"ovnswap's built-in steps, not yours, finished {count_noun(result.handover_runs, 'interrupted run')}"
+def describe_takeovers(result: GateResult) -> str:
+    return f"the guarded procedure took over in {count_noun(result.takeover_runs, 'run')}"
 
 
 def _list_limits(result: GateResult) -> Iterator[Remark]:
     stubs = [stub.name for stub in result.subject.stubs]
     yield from list_omissions(stubs, result.command_step_count, result.skipped_steps)
-    if result.handover_runs and not result.skipped_steps:
-        yield Remark("limits", describe_handovers(result), count_noun(result.handover_runs, "takeover"))
+    if result.takeover_runs and not result.skipped_steps:
+        yield Remark("limits", describe_takeovers(result), count_noun(result.takeover_runs, "takeover"))
     if result.subject.max_stall is not None:
         yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:

@@ -179,14 +179,14 @@ class FailureExplainer:
         return self._add_stops(self._assemble("", cause, stop.at), since=stop.at)
 
     def _find_rerun_remedy(self) -> Remedy | None:
-        """Return a fix that suggests a handover, if the last attempt stopped in a state that a handover resolves."""
+        """Return a fix that suggests a takeover, if the last attempt stopped in a state that a takeover resolves."""
         stop = self._trace.stops[-1]
         failed = self._causes.find_failed_members(stop)
         # The guarded procedure also stops while a remaining member is down.
         if not self._trace.lacks_takeover or failed - {self._departing}:
             return None
         last = stop.step
-        if last is None and isinstance(stop.error, Refused):  # Preflight checks also apply after a handover.
+        if last is None and isinstance(stop.error, Refused):  # Preflight checks also apply after a takeover.
             return None
         is_clearing = last is not None and isinstance(last.step, ClearFiles) and last.step.address == self._joining
         if is_clearing and any(self._joining in sample.members for sample in self._samples):
