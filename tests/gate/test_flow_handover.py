@@ -17,7 +17,10 @@ from tests.support.harmless_edits import ADD, HarmlessEdit
 
 DELETION = '([steps.DeletePods("ovs"), steps.Sleep(30)] if kind == "DaemonSet" else [])'
 DELETE_PODS = HarmlessEdit("delete-ovs", ADD, "addresses), wait]", f"addresses), *{DELETION}, wait]")
-OPTIONS = ("--members", "2", "--kubernetes", "1.30", "--kube-ovn", "v1.14.41", "--jobs", "1", "--runs", "2")
+LAB_OPTIONS = ("--members", "2", "--kubernetes", "1.30", "--kube-ovn", "v1.14.41", "--jobs", "1")
+OPTIONS = (*LAB_OPTIONS, "--runs", "2")
+GATE_OPTIONS = (*LAB_OPTIONS, "--runs", "4")
+"""With fewer runs, the gate is inconclusive, because its first fault has no effect."""
 WARNING = "\nwarning: ovs-ovn"
 
 
@@ -31,7 +34,7 @@ def procedures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[str, st
 
 @pytest.mark.slow
 def test_gate_passes_and_warns_only_if_pods_are_deleted(procedures: tuple[str, str]) -> None:
-    results = [ovnswap("gate", procedure, *OPTIONS) for procedure in procedures]
+    results = [ovnswap("gate", procedure, *GATE_OPTIONS) for procedure in procedures]
     assert [(result.exit_code, WARNING in result.stdout) for result in results] == [(0, True), (0, False)]
 
 
@@ -40,7 +43,7 @@ def test_more_restarts_without_handover_are_approvable_regression(procedures: tu
     deleting, waiting = procedures
 
     def compare(new: str, old: str) -> dict:
-        return json.loads(ovnswap("gate", new, "--against", old, *OPTIONS, "-o", "json").stdout)["subjects"][0]
+        return json.loads(ovnswap("gate", new, "--against", old, *GATE_OPTIONS, "-o", "json").stdout)["subjects"][0]
 
     worse = compare(deleting, waiting)
     assert (worse["verdict"], len(worse["against"]["worse"])) == ("failed", 1)

@@ -60,7 +60,8 @@ def test_example_has_guarded_steps_for_each_release_and_old_node(members):
             view = cluster.view()
         *old_nodes, new = spec.node_names()
         for old in old_nodes:
-            example, reference = replacement.replace(view, old, new), guarded.replace(view, old, new, FEWEST)
+            example = replacement.replace(view, old, new, FEWEST)
+            reference = guarded.replace(view, old, new, FEWEST)
 
             assert example.takeover is None
             assert list_cluster_steps(example) == list_cluster_steps(reference)

@@ -21,7 +21,7 @@ from harness.errors import ExitCode, StepFailed
 from harness.export.commands import step_commands
 from harness.export.script import render_script, required_functions, step_calls
 from harness.operations.custom import local_commands
-from harness.procedures import steps
+from harness.procedures import guarded, steps
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
@@ -111,11 +111,23 @@ def test_scenario_resumes_at_failed_command(cluster):
     assert titles(cluster) == [*WORDS[:3], *WORDS[2:]]
 
 
+def test_scenario_takes_pending_commands_from_reviewed_plan(cluster):
+    scenario.set_command_results(cluster, "inventory", [1, 0])
+
+    scenario.swap_with_faults(cluster, lambda view: team_procedures.remove_and_forget(view, C), FaultPlan(()))
+
+    assert titles(cluster) == [*WORDS[:3], *WORDS[2:]]
+
+
 def test_scenario_fails_if_resumed_plan_lacks_pending_commands(cluster):
     scenario.set_command_results(cluster, "inventory", [1, 0])
 
+    def create_plan(view):
+        # Once it has run, the procedure no longer returns the reviewed plan, which would supply the commands.
+        return guarded.remove(view, C) if titles(cluster) else team_procedures.remove(view, C)
+
     with pytest.raises(StepFailed, match="not run: inventory; unsilence"):
-        scenario.swap_with_faults(cluster, lambda view: team_procedures.remove_and_forget(view, C), FaultPlan(()))
+        scenario.swap_with_faults(cluster, create_plan, FaultPlan(()))
 
 
 @pytest.mark.slow
