@@ -119,7 +119,7 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
         advice = " Start that node before you continue for a rollback." if _is_old_node_down(plan, view) else ""
         lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.{advice}")
     kicks = _find_indexes(plan, steps.Remove)
-    if kicks and plan.procedure == ProcedureName.GUARDED and not _is_old_node_down(plan, view):
+    if kicks and plan.author == ProcedureName.GUARDED and not _is_old_node_down(plan, view):
         lines.append(f"If step {kicks[0] + 1} stops before its kick, run the reverse plan without continuing.")
     if before_join := _find_steps_before_join(plan, view):
         command = f"ovnswap apply {_format_reverse_arguments(plan)} {CLUSTER_OPTIONS}"
@@ -129,7 +129,7 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
         )
     if reversible < len(plan.steps):
         lines.append(f"There is no rollback from step {reversible + 1} on, because the node then leaves Kubernetes.")
-    if plan.procedure != ProcedureName.GUARDED:
+    if plan.author != ProcedureName.GUARDED:
         lines.append("The reverse plan uses ovnswap's own procedure, and undoes only the change of members.")
     return lines
 
@@ -156,7 +156,7 @@ def _find_steps_without_reverse_plan(plan: Plan, view: ClusterView, reversible: 
     the rollout ends. So could those of a node that NODE_IPS still lists, as in a cluster with one or two members. The
     intermediate states of other procedures are unknown.
     """
-    if plan.procedure != ProcedureName.GUARDED:
+    if plan.author != ProcedureName.GUARDED:
         return range(reversible - 1)
     if plan.old is None:
         return range(0)
@@ -198,7 +198,7 @@ def _find_steps_with_spare(plan: Plan, view: ClusterView) -> range:
 
     That is the only remedy if the old node is down too. It applies as soon as NODE_IPS lists the new node.
     """
-    if plan.procedure != ProcedureName.GUARDED or plan.new is None or not _is_old_node_down(plan, view):
+    if plan.author != ProcedureName.GUARDED or plan.new is None or not _is_old_node_down(plan, view):
         return range(0)
     updates = (index for index, step in enumerate(plan.steps) if _sets_node_ips(step))
     return range(next(updates, len(plan.steps)), len(plan.steps))
@@ -213,7 +213,7 @@ def _find_steps_before_join(plan: Plan, view: ClusterView) -> range:
 
     A cluster file then looks as if the member had bootstrapped a second cluster, and the other node had the data.
     """
-    if plan.procedure != ProcedureName.GUARDED or len(health.all_member_hosts(view)) != 1:
+    if plan.author != ProcedureName.GUARDED or len(health.all_member_hosts(view)) != 1:
         return range(0)
     numbered = [*enumerate(plan.steps)]
     join = next((index for index, step in numbered if _awaits_join(step)), 0)
@@ -227,7 +227,7 @@ def _awaits_join(step: Step) -> bool:
 
 def _build_undo_commands(plan: Plan, view: ClusterView) -> list[str]:
     """Return one command for each leading step that kubectl can undo. It also undoes the earlier steps."""
-    if plan.procedure != ProcedureName.GUARDED or not _is_start_restorable(view):
+    if plan.author != ProcedureName.GUARDED or not _is_start_restorable(view):
         return []
     commands: list[str] = []
     pending: list[str] = []

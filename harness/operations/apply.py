@@ -34,6 +34,7 @@ from harness.operations.run_progress import EffectRecorder, ProgressRecorder, ad
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, stop_gracefully_on_signals
 from harness.operations.verify.ports import add_port_preview
+from harness.procedures.custom.continuation import find_reviewed_numbers
 from harness.procedures.custom.own_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
@@ -43,6 +44,7 @@ from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.planning.validation import check_reserved_label
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Step, Unlabel
+from harness.report.plan_text import format_ranges
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Progress
 from harness.runner.election_timers import TimerOverride
@@ -319,8 +321,7 @@ class LockedCluster:
             # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]
             if plan.reviewed is not None:
-                steps = f"{len(plan.steps)} of its {len(plan.reviewed.steps)} steps remain"
-                notify(f"continuing the reviewed plan (digest {plan.digest}): {steps}")
+                notify(_describe_continuation(plan, plan.reviewed))
             is_confirmed = callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
             # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
             if not is_confirmed and not plan.refusals:
@@ -479,6 +480,14 @@ def check_release(plan: Plan, view: ClusterView) -> None:
     ):
         if check.verdict == preflight.REFUSED:
             raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
+
+
+def _describe_continuation(remaining: Plan, reviewed: Plan) -> str:
+    """Return a message that relates the step numbers of a resumed run to those that the reviewer saw."""
+    numbers = find_reviewed_numbers(remaining, reviewed)
+    steps = f"{'step' if len(numbers) == 1 else 'steps'} {format_ranges(numbers)}"
+    renumbered = format_ranges(range(1, len(numbers) + 1))
+    return f"continuing the reviewed plan (digest {reviewed.digest}) with its {steps}, numbered {renumbered} below"
 
 
 def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:

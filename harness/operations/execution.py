@@ -214,7 +214,7 @@ class RunJournal(FileJournal):
 
 def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
     """Return the record of a run that is about to start."""
-    request_fields = record_fields_for_plan(plan)
+    request_fields = record_fields_for_plan(plan) | {"procedure": plan.procedure}
     return RunRecord(
         run_id=settings.run_id,
         **request_fields,

@@ -70,7 +70,7 @@ def replan(
             raise
         why = "the plan was created for a different cluster, or the cluster has changed"
         raise PlanStale(error.seen, why=why, todo=error.todo) from None
-    if saved_plan is not None and request.function is None and is_python_procedure(saved_plan.procedure):
+    if saved_plan is not None and request.function is None and is_python_procedure(saved_plan.author):
         check_not_stale(saved_plan, build_reference_plan(request, view, inspect_files), view)
     plan = plan if saved_plan is None else add_installer_notes(view, reuse_saved_plan(saved_plan, plan, view))
     if saved_plan is not None and plan.digest != saved_plan.digest:
@@ -79,7 +79,7 @@ def replan(
             f"(digest {plan.digest})",
             why="the plan was created for a different cluster, or the cluster has changed",
             todo="create a new plan: "
-            f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.procedure)}",
+            f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.author)}",
         )
     plan = check_unfinished_change(plan, view, inspect_files)
     return add_start_checks(request, plan, view, inspect_files, pace=pace, max_stall=max_stall, has_started=has_started)

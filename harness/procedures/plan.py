@@ -47,6 +47,7 @@ _RUN_AS_WRITTEN = (
     *("typed by hand", "control"),  # A known failure from the corpus, and a control run.
 )
 
+_TAKEN_OVER_KEY = "takenOverFrom"
 TIMINGS_KEY = "installerNotes"
 
 
@@ -153,8 +154,8 @@ class Plan:
     """A command that one of the ``notes`` asks the operator to run after a saved plan, or "". It is not stored."""
     reviewed: Plan | None = field(default=None, kw_only=True, compare=False, repr=False)
     """For a resumed run, the whole plan of which ``steps`` are the rest. It is not stored."""
-    taken_over_from: str = field(default="", kw_only=True, compare=False, repr=False)
-    """The user's procedure whose run this guarded plan finishes, or "". It is not stored."""
+    taken_over_from: str = field(default="", kw_only=True, repr=False)
+    """The user's procedure from which this guarded plan has taken over, or ""."""
 
     def __post_init__(self) -> None:
         _check_target("old", self.old, "find_old_node")
@@ -192,7 +193,7 @@ class Plan:
 
     @property
     def digest(self) -> str:
-        """A hash of the procedure's name, the operation (such as ``remove``) and the steps.
+        """A hash of the :attr:`author`, the operation (such as ``remove``) and the steps.
 
         The rest of a reviewed plan keeps the digest of the whole plan.
         """
@@ -200,7 +201,7 @@ class Plan:
 
     def _hash_steps(self) -> str:
         steps = [identify_step(step) for step in self.steps if is_in_digest(step)]
-        text = json.dumps([self.procedure, self.verb, steps], sort_keys=True)
+        text = json.dumps([self.author, self.verb, steps], sort_keys=True)
         return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
 
     def forecast(self, view: ClusterView) -> tuple[StepForecast, ...]:
@@ -269,6 +270,7 @@ class Plan:
             "apiVersion": API_VERSION,
             "kind": "Plan",
             "procedure": self.procedure,
+            **({_TAKEN_OVER_KEY: self.taken_over_from} if self.taken_over_from else {}),
             "verb": self.verb,
             "old": self.old.as_dict() if self.old is not None else None,
             "new": self.new.as_dict() if self.new is not None else None,
@@ -347,6 +349,7 @@ def load(text: str, source: str = "the input") -> Plan:
         data = upgrade_plan(data)
         plan = Plan(
             procedure=data["procedure"],
+            taken_over_from=data.get(_TAKEN_OVER_KEY, ""),
             verb=data["verb"],
             old=Target.from_dict(data["old"]) if data["old"] else None,
             new=Target.from_dict(data["new"]) if data["new"] else None,
@@ -408,6 +411,10 @@ def _validate_fields(data: Mapping[str, Any]) -> None:
         if data[name] is not None or template is not _TARGET_TEMPLATE:
             _validate_value(name, data[name], template)
     _validate_value(TIMINGS_KEY, data.get(TIMINGS_KEY, {}), {timing.value: [""] for timing in NoteTiming})
+    if _TAKEN_OVER_KEY in data:
+        _validate_value(_TAKEN_OVER_KEY, author := data[_TAKEN_OVER_KEY], "")
+        if data["procedure"] != ProcedureName.GUARDED or not (is_python_procedure(author) or author in BUILT_IN):
+            raise ValueError(f"the field {_TAKEN_OVER_KEY} must name a procedure, and is valid only in a guarded plan")
     missing = [name for name in _REQUIRED_NODES.get(data["verb"], ()) if not data[name]]
     if missing or not (data["old"] or data["new"]):
         raise ValueError(f"a plan to {data['verb']} requires a node in {' and '.join(missing) or 'old or new'}")

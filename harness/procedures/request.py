@@ -183,7 +183,7 @@ class PlanRequest:
         )
         node, batch_size = next(files, plan.target.node), next(batch_sizes, 0)
         reconcile = any(check.id == MENDED for check in plan.checks)
-        request = cls(plan.procedure, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
+        request = cls(plan.author, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
         return replace(request, defer_ovs_restart=plan.defers_ovs_restart, fewest_restarts=_has_fewest_restarts(plan))
 
 
@@ -352,7 +352,7 @@ def _build_python_plan(request: PlanRequest, view: ClusterView, read_files: File
             build_reference_plan(request, view, read_files),
             _build_guarded_options(request, view, read_files),
         )
-        return generate_plan(request.function, reference, view, nodes, options)
+        return label_replacement(generate_plan(request.function, reference, view, nodes, options))
     if (stored := request.given or request.saved) is not None:
         return recheck_stored_plan(stored, build_reference_plan(request, view, read_files), view)
     why = "ovnswap imports only code that you name on the command line"

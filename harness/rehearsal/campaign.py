@@ -423,7 +423,7 @@ def request_for_plan(plan: Plan) -> PlanRequest:
     For a built-in procedure, the plan is rebuilt when the cluster has changed. Any other plan runs with its steps
     unchanged.
     """
-    is_built_in = plan.procedure in (ProcedureName.GUARDED, ProcedureName.DOCUMENTED)
+    is_built_in = plan.author in (ProcedureName.GUARDED, ProcedureName.DOCUMENTED)
     return (
         replace(PlanRequest.from_plan(plan), saved=replace(plan, bound=None))
         if is_built_in
@@ -457,7 +457,7 @@ def check_plan(request: RehearsalRequest) -> str:
     if plan.refusals:
         check = plan.refusals[0]
         raise BadInput(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
-    if is_python_procedure(plan.procedure):
+    if is_python_procedure(plan.author):
         _check_baseline(case)
     return plan.digest
 

@@ -308,7 +308,7 @@ class ObservedExecutor(ExecutorWrapper):
         if trace is not None:
             trace.record_plan(plan)
             watch = trace.start_attempt(watch)
-        if self._actor == OPERATOR and plan.procedure != ProcedureName.GUARDED:
+        if self._actor == OPERATOR and plan.author != ProcedureName.GUARDED:
             watch = partial(self._allow_reaction_time, watch)
         try:
             result = Runner(

@@ -81,6 +81,8 @@ def test_resume_on_other_machine_runs_rest_of_reviewed_plan(operators, log, unti
     output = run(operators, "resume", *OPTIONS)
 
     assert "HANDOVER" not in output
+    total = len(reviewed["steps"])
+    assert f"with its steps {finished + 1}-{total}, numbered 1-{total - finished} below" in output
     assert read_plan(operators)["steps"] == reviewed["steps"][finished:]
     assert {(item["procedure"], item["digest"]) for item in read_runs(operators)} == {(PROCEDURE, reviewed["digest"])}
     assert log.read_text().split() == ["silence", "inventory", "unsilence"]
@@ -149,6 +151,27 @@ def test_takeover_has_guarded_name_and_reason(operators, log, monkeypatch, chang
     last = read_runs(operators)[-1]
     assert (last["procedure"], last["steps_from"]) == ("guarded", PROCEDURE)
     assert last["digest"] != reviewed["digest"]
+    assert log.read_text().split() == ["silence", "inventory", "unsilence"]
+
+
+@pytest.mark.parametrize("is_saved", [False, True], ids=["function", "saved plan"])
+def test_new_plan_on_degraded_cluster_has_guarded_name_and_keeps_own_steps(operators, log, tmp_path, is_saved):
+    scenario.power_off(operators.lab, C)
+    operators.lab.sleep(90)
+    path = tmp_path / "plan.json"
+    run(operators, "plan", "replace", C, "--with", D, "--procedure", PROCEDURE, "-f", str(path))
+    saved = json.loads(path.read_text())
+    arguments = ("apply", str(path), "--allow-commands", *YES) if is_saved else APPLY
+
+    output = run(operators, *arguments, "--until", "from sb", code=ExitCode.STOPPED_SAFE)
+
+    assert (saved["procedure"], saved["takenOverFrom"]) == ("guarded", PROCEDURE)
+    assert f"ovnswap resume --procedure {PROCEDURE}" in output
+    (record,) = read_runs(operators)
+    assert (record["procedure"], record["steps_from"], record["digest"]) == ("guarded", PROCEDURE, saved["digest"])
+
+    run(operators, "resume", *OPTIONS)
+
     assert log.read_text().split() == ["silence", "inventory", "unsilence"]
 
 

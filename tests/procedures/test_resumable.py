@@ -13,8 +13,11 @@ import pytest
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, Plan, Refused, create_cluster, resumable, run, scenario
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
-from harness.errors import ExitCode, NothingToDo, StepFailed
+from harness.errors import BadInput, ExitCode, NothingToDo, StepFailed
 from harness.procedures import guarded, steps
+from harness.procedures.custom.python_procedure import PythonProcedure
+from harness.procedures.plan import load
+from harness.procedures.request import PlanRequest, build_plan
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 from tests.support.stub_executor import MemoryJournal
@@ -50,6 +53,31 @@ def test_own_plan_is_used_on_healthy_cluster():
     plan = remove_with_own_steps(healthy(3).view(), C)
 
     assert (plan.takeover, plan.steps[0]) == (None, EARLY)
+
+
+def plan_with_procedure(view):
+    name = f"{__name__}:remove_then_cordon"
+    request = PlanRequest(name, "remove", C, function=PythonProcedure.from_argument(name))
+    return name, build_plan(request, view, lambda node: None)
+
+
+def test_plan_has_guarded_name_only_after_takeover():
+    name, own = plan_with_procedure(healthy(3).view())
+    _, taken_over = plan_with_procedure(healthy(3).kill(C).view())
+    saved = load(json.dumps(taken_over.as_dict()))
+
+    assert (own.procedure, "takenOverFrom" in own.as_dict()) == (name, False)
+    assert (saved.procedure, saved.author, PlanRequest.from_plan(saved).procedure) == ("guarded", name, name)
+    # Earlier releases stored such a plan under the user's name, and their receipts have its digest.
+    assert saved.digest == replace(saved, procedure=name, taken_over_from="").digest
+
+
+@pytest.mark.parametrize("fields", [{"takenOverFrom": 7}, {"takenOverFrom": "a; b"}, {"procedure": "runbook"}])
+def test_load_rejects_invalid_takeover(fields):
+    _, plan = plan_with_procedure(healthy(3).kill(C).view())
+
+    with pytest.raises(BadInput, match="takenOverFrom"):
+        load(json.dumps(plan.as_dict() | fields))
 
 
 @pytest.mark.parametrize(

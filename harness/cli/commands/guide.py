@@ -413,7 +413,7 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, 
 def _format_undo(plan: Plan, rollback: Rollback, *, is_recorded: bool) -> str:
     """Format a step's rollback. ``abort`` can only roll back a run that is recorded in the cluster."""
     if is_recorded and rollback.restores_members:
-        return f"quit, then run: ovnswap abort --rollback{procedure_option(plan.procedure)}"
+        return f"quit, then run: ovnswap abort --rollback{procedure_option(plan.author)}"
     return format_standalone(plan, rollback)
 
 

@@ -103,7 +103,7 @@ def _plan(
     # Users request the documented procedure to read or test its commands, so its problems are only warnings here.
     is_advisory = new_plan.procedure == ProcedureName.DOCUMENTED
     # A guarded plan in JSON can run only through apply, which simulates it, so scripts need not wait for that here.
-    if form != "json" or new_plan.procedure != ProcedureName.GUARDED:
+    if form != "json" or new_plan.author != ProcedureName.GUARDED:
         new_plan = add_start_checks(
             request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory
         )

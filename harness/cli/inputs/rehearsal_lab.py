@@ -37,7 +37,7 @@ def with_plan_size(context: click.Context, source: ClusterSource, plan: Plan) ->
     if is_specified or source.files or source.initial_faults():
         return source
     # The steps of other plans need not name every member.
-    if plan.procedure not in _BUILT_IN or plan.verb not in _MEMBERSHIP_CHANGES:
+    if plan.author not in _BUILT_IN or plan.verb not in _MEMBERSHIP_CHANGES:
         return source
     members = initial_member_count(plan)
     if members == source.options.members or not 1 <= members <= MAX_MEMBERS:

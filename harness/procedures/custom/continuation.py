@@ -56,15 +56,27 @@ def continue_reviewed_plan(
     return replace(remaining, checks=tuple(filter(applies_to_other_steps, reference.checks)))
 
 
-def label_replacement(plan: Plan, reason: str) -> Plan:
-    """Return ``plan``, which replaces the reviewed plan for ``reason``, under the name of its real procedure."""
+def find_reviewed_numbers(remaining: Plan, reviewed: Plan) -> list[int]:
+    """Return the number that each of the ``remaining`` steps has in the ``reviewed`` plan."""
+    # Titles repeat. Match from the end, because only a step that must run again precedes a finished one.
+    unmatched = [step.title for step in remaining.steps]
+    numbers: list[int] = []
+    for number in range(len(reviewed.steps), 0, -1):
+        if unmatched and unmatched[-1] == reviewed.steps[number - 1].title:
+            unmatched.pop()
+            numbers.insert(0, number)
+    return numbers
+
+
+def label_replacement(plan: Plan, reason: str = "") -> Plan:
+    """Return ``plan`` under the name of its real procedure. ``reason`` says why it replaces a reviewed plan."""
     takeover = plan.takeover
     if takeover is None:
         note = f"this plan replaces the reviewed plan, because {reason}"
         return replace(plan, notes=(*plan.notes, note)) if reason else plan
     checks = plan.checks
     if reason:
-        seen = f"the guarded procedure takes over from {plan.procedure}, because {reason}"
+        seen = f"the guarded procedure takes over from {plan.author}, because {reason}"
         warning = Check(TAKEOVER, WARN, seen, takeover.why, takeover.todo, evidence=takeover.evidence)
         checks = tuple(warning if check is takeover else check for check in checks)
-    return replace(plan, procedure=ProcedureName.GUARDED, taken_over_from=plan.procedure, checks=checks)
+    return replace(plan, procedure=ProcedureName.GUARDED, taken_over_from=plan.author, checks=checks)

@@ -132,7 +132,7 @@ def check_not_stale(plan: Plan, reference: Plan, view: ClusterView) -> None:
     """Raise :class:`PlanStale` if a stored plan assumes other members than the cluster has now."""
     if find_permanent_refusals(plan) or reference.refusals:
         return  # The refusal is the more useful error.
-    todo = f"generate the plan again with {plan.procedure}"
+    todo = f"generate the plan again with {plan.author}"
     planned, expected = _find_final_node_ips(plan, view), _find_final_node_ips(reference, view)
     if planned != expected:
         seen = f"the plan leaves NODE_IPS as {','.join(planned)}, but this cluster needs {','.join(expected)}"

@@ -28,7 +28,7 @@ _WAITS = (steps.AwaitClients, steps.RolloutStatus, steps.AwaitInOrder)
 
 def take_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView, reason: str) -> Plan:
     """Return the guarded ``plan`` with the procedure's own checks and steps, and a warning about the takeover."""
-    seen = f"the guarded procedure takes over from this procedure, because {reason}"
+    seen = f"the guarded procedure takes over from your procedure, because {reason}"
     try:
         own_plan = build_own_plan()
     except Exception as error:

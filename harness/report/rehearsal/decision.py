@@ -130,7 +130,7 @@ def _describe_rollback(baseline: Baseline) -> Iterator[str]:
         yield "Follow the runbook's own rollback (not rehearsed)."
     elif reversible:
         when = "" if reversible == len(plan.steps) else f" up to step {reversible}"
-        command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
+        command = f"ovnswap abort --rollback{procedure_option(plan.author)}"
         yield f"`{command}` restores the previous members{when} (needs quorum, not rehearsed)."
     else:
         yield "None. If the run is interrupted, `ovnswap resume` finishes it."

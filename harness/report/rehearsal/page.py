@@ -450,7 +450,7 @@ def _build_plan_section(rehearsal: Rehearsal, baseline: Baseline) -> PageSection
     table = Table("Steps of the plan", _HEADINGS, tuple(rows), note=_LEGEND)
     points = [f"The plan has {count_noun(len(plan.steps), 'step')}."]
     # Other procedures may restart the clients in ways whose impact has not been measured.
-    if plan.procedure == ProcedureName.GUARDED:
+    if plan.author == ProcedureName.GUARDED:
         # The lab may have fewer nodes than the real cluster, so do not give their number.
         points += format_workload_impact(plan, view, counts_nodes=False)
     return PageSection("Plan", points=tuple(map(clean, points)), tables=(table,))
