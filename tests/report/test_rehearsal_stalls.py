@@ -191,8 +191,11 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
         replayed = ovnswap(*shlex.split(stall["replay"])[1:])
         assert replayed.exit_code == 0
         lines = [line.strip() for line in replayed.stdout.splitlines()]
-        seconds = f" {stall['seconds']:,.0f} s"
-        assert seconds in next(line for line in lines if line.startswith("stalls: "))
+        longest = max(map(int, re.findall(r"(\d+) s in ", next(line for line in lines if line.startswith("stalls: ")))))
+        # JSON has tenths of a second. Rounding that value again would turn 15.46 s into 16 s.
+        assert longest == pytest.approx(stall["seconds"], abs=0.5)
+        seconds = f" {longest} s"
+        assert stall.get("needsRepair") or f"{seconds}  " in text
         resumptions = [line for line in lines if "writes resume" in line]
         assert any(line.endswith(seconds) for line in resumptions) == ("faults" in stall)
         assert any("Kubernetes replaces the ovn-central pod on kube-ovn-control-plane" in line for line in lines)
