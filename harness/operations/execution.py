@@ -214,7 +214,9 @@ class RunJournal(FileJournal):
 
 def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
     """Return the record of a run that is about to start."""
-    request_fields = record_fields_for_plan(plan) | {"procedure": plan.procedure}
+    request_fields = record_fields_for_plan(plan)
+    # After a takeover, the request names the user's procedure. The record has that name in ``steps_from``.
+    request_fields["procedure"] = plan.procedure
     return RunRecord(
         run_id=settings.run_id,
         **request_fields,
