@@ -19,9 +19,10 @@ from harness.report.page import render
 from harness.report.plan_changes import Change, change_lines, list_changes
 from harness.report.rehearsal.baseline import record_baseline
 from harness.report.rehearsal.decision import Decision, build_decision
-from tests.support.cli import OLD_NODE, TRANSCRIPTS_DIR, ovnswap
+from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, labeled, mentions
+from tests.support.paths import TRANSCRIPTS_DIR
 from tests.support.rehearsal_page import (
     CASE,
     FAULT_FREE,
