@@ -99,7 +99,7 @@ def test_failure_cost_counts_only_faults_on_members_at_zero_tolerance() -> None:
 @pytest.mark.slow
 def test_rehearse_reports_quorum_loss_during_restart_as_cost_and_passes() -> None:
     request = build_case("replace", 3).request
-    options = ("--faults", "restart", "--runs", "20", "--jobs", "1", "-o", "json")
+    options = ("--fewest-restarts", "--faults", "restart", "--runs", "20", "--jobs", "1", "-o", "json")
     result = ovnswap("rehearse", "replace", request.node, "--with", request.spare, *options)
     assert result.exit_code == 0
     report = json.loads(result.stdout)
