@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import product
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
@@ -73,7 +73,11 @@ class LocalObjects:
         return StepFailed(f"{what}: {failure.reason}")
 
 
-class FakeKubeExecutor[R: BaseRuntime[Any, Any]](ClusterExecutor):
+R = TypeVar("R", bound=BaseRuntime[Any, Any])
+
+
+# With a type parameter list, mypyc 2.5 puts Generic before the generic base class, and the import fails.
+class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
     _client: Client
