@@ -197,7 +197,7 @@ def render_script(
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
     commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))
-    body += _step_lines(rows, commands, find_rollbacks(plan, view), durations)
+    body += _step_lines(plan, rows, commands, rollbacks=find_rollbacks(plan, view), durations=durations)
     body += _final_lines(plan)
     text = "\n".join(body)
     usage = [
@@ -306,10 +306,15 @@ def _identity_assignments(plan: Plan, view: ClusterView) -> list[str]:
 
 
 def _step_lines(
-    rows: tuple[StepForecast, ...], commands: tuple[str, ...], rollbacks: tuple[Rollback, ...], durations: Durations
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    commands: tuple[str, ...],
+    *,
+    rollbacks: tuple[Rollback, ...],
+    durations: Durations,
 ) -> Iterator[str]:
     """Yield the script lines for each phase, followed by a comment and a command for each of its steps."""
-    for phase, indexes in group_by_phase(rows):
+    for phase, indexes in group_by_phase(plan):
         numbers = [index + 1 for index in indexes]
         title = f"{phase.title.upper()}: {phase.purpose}"
         yield f"# {title}" if phase is PlanPhase.CHECK else f"phase {numbers[0]} {shlex.quote(title)}"

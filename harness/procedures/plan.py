@@ -9,9 +9,10 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
+from itertools import takewhile
 from typing import Any
 
 from harness.cluster import DATABASES, ClusterView, Database, Versions, Workload, health
@@ -29,7 +30,7 @@ from harness.procedures.safe_points import (
     project_states,
     updates_write_client,
 )
-from harness.procedures.steps import ConfirmEnd, MoveMonitor, ScaleMonitor, Step
+from harness.procedures.steps import AwaitClients, ConfirmEnd, MoveMonitor, ScaleMonitor, Step
 from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import from_dict, identify_step
 from harness.procedures.steps.clients import is_on_ready_node
@@ -214,6 +215,8 @@ class Plan:
         rows, states = forecast_steps(self.steps, start), project_states(self.steps, view)
         members = [{*forecast.nb.members, *forecast.sb.members} for _, forecast in states]
         known = {*start.nb.members, *start.sb.members} - self._find_unlisted_members(view)
+        # In a resumed run, the clients can already list a node that has yet to join.
+        known |= self._find_addresses_known_to_clients(view)
         complete = find_complete_steps(self.steps, members, known_to_clients=known)
         results = []
         for row, state, is_complete in zip(rows, states, complete, strict=True):
@@ -257,6 +260,14 @@ class Plan:
         if not rows:
             return True
         return all(current.standing(db).margin >= rows[-1].after[db.value] for db in DATABASES)
+
+    def _find_addresses_known_to_clients(self, view: ClusterView) -> set[str]:
+        """Return the addresses that all write clients list when the plan makes its first change."""
+        # If the plan starts by waiting for a client's rollout, the outdated pods are gone by then.
+        first_steps = takewhile(lambda step: step.read_only, self.steps)
+        awaited = {step.workload for step in first_steps if isinstance(step, AwaitClients)}
+        address_lists = _read_client_lists(view, awaited)
+        return set.intersection(*address_lists) if address_lists else set()
 
     def _find_unlisted_members(self, view: ClusterView) -> frozenset[str]:
         """Return the members that a write client does not list, if the plan updates OVN_DB_IPS of a write client."""
@@ -326,11 +337,16 @@ def find_write_clients(view: ClusterView) -> tuple[Workload, ...]:
 def find_members_unknown_to_clients(view: ClusterView) -> frozenset[str]:
     """Return the member addresses that are missing from OVN_DB_IPS of a write client or of one of its pods."""
     members = {host for database in DATABASES for host in health.member_hosts(view, database)}
+    return frozenset(host for listed in _read_client_lists(view) for host in members - listed)
+
+
+def _read_client_lists(view: ClusterView, awaited: Collection[str] = ()) -> list[set[str]]:
+    """Return OVN_DB_IPS of each write client, and of its pods unless its name is in ``awaited``."""
     clients = find_write_clients(view)
-    pods = [pod for client in clients for pod in view.pods_of(client.app) if pod.active and is_on_ready_node(view, pod)]
+    apps = [client.app for client in clients if client.name not in awaited]
+    pods = [pod for app in apps for pod in view.pods_of(app) if pod.active and is_on_ready_node(view, pod)]
     environments = [client.env for client in clients] + [pod.env for pod in pods]
-    address_lists = [split_list(env["OVN_DB_IPS"]) for env in environments if "OVN_DB_IPS" in env]
-    return frozenset(host for host in members if any(host not in listed for listed in address_lists))
+    return [set(split_list(env["OVN_DB_IPS"])) for env in environments if "OVN_DB_IPS" in env]
 
 
 def load(text: str, source: str = "the input") -> Plan:

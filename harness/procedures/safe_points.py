@@ -79,8 +79,8 @@ def find_complete_steps(
 ) -> list[bool]:
     """Return whether each step leaves no change partially applied.
 
-    ``members`` has the members after each step, and ``known_to_clients`` has those that the write clients list at the
-    start. A read-only step is complete only if the preceding step is. No step is complete in these situations:
+    ``members`` has the members after each step, and ``known_to_clients`` has the addresses that the write clients list
+    at the start. A read-only step is complete only if the preceding step is. No step is complete in these situations:
 
     * ovn-central is stopped.
     * A database was replaced, and its clients or ports are not yet updated.
@@ -118,7 +118,7 @@ def _find_steps_with_unknown_member(
 ) -> set[int]:
     """Return the indexes of the steps after which a client's writes would stall if a new voter became the leader.
 
-    Only the clients that the plan updates count. Before its first update, a client lists none of the new voters.
+    Only the clients that the plan updates count. Before its first update, a client lists only ``known_at_start``.
     """
     listed_by_client = {step.workload: frozenset[str]() for step in steps if updates_write_client(step)}
     found = set()

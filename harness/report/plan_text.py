@@ -8,6 +8,7 @@ from itertools import groupby
 
 from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
+from harness.procedures.custom.continuation import find_reviewed_numbers
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.safe_points import ListHazard
@@ -93,7 +94,7 @@ def plan_lines(
         lines += [StyledLine(""), StyledLine("VERIFY THE CLUSTER", "phase"), *cluster_check]
     lines += [
         StyledLine(""),
-        *_step_table(rows, durations, commands, as_is=plan.procedure == ProcedureName.DOCUMENTED),
+        *_step_table(plan, rows, durations, commands),
         StyledLine(""),
     ]
     footer = [] if commands or plan.refusals else [StyledLine(DETAILS_FOOTER)]
@@ -114,7 +115,7 @@ def summary_lines(
     if plan.refusals:
         return lines
     cells: list[tuple[str, ...]] = []
-    for phase, indexes in group_by_phase(rows):
+    for phase, indexes in group_by_phase(plan):
         first, last = indexes[0], indexes[-1]
         part, after = rows[first : last + 1], rows[last].after
         worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
@@ -229,9 +230,10 @@ def _labeled_lines(label: str, text: str, kind: str = "") -> list[StyledLine]:
 
 
 def _step_table(
-    rows: tuple[StepForecast, ...], durations: Durations, commands: Sequence[Sequence[str]], *, as_is: bool
+    plan: Plan, rows: tuple[StepForecast, ...], durations: Durations, commands: Sequence[Sequence[str]]
 ) -> list[StyledLine]:
-    """Format one row per step, grouped by phase and followed by its commands. ``as_is`` disables command wrapping."""
+    """Format one row per step, grouped by phase and followed by its commands."""
+    as_is = plan.procedure == ProcedureName.DOCUMENTED  # Its commands must appear as in the documentation.
     cells = [
         (
             str(number),
@@ -246,7 +248,7 @@ def _step_table(
     aligned = align_columns((STEP_HEADINGS, *cells))
     indent = aligned[0].index(STEP_HEADINGS[-1])
     out = [StyledLine(aligned[0], "head")]
-    for phase, indexes in group_by_phase(rows):
+    for phase, indexes in group_by_phase(plan):
         out.append(StyledLine(f"{phase.title.upper()}: {phase.purpose}", "phase"))
         for index in indexes:
             kind = "alarm" if cells[index][2] == "NO" or NO_QUORUM in cells[index][1] else "step"
@@ -270,10 +272,19 @@ def format_tolerance(row: StepForecast) -> str:
     return f"{during} > {after}" if lower else after
 
 
-def group_by_phase(rows: Sequence[StepForecast]) -> list[tuple[PlanPhase, list[int]]]:
-    """Return the phases in order, each with the indexes of its ``rows``."""
-    groups = groupby(enumerate(assign_phases([row.step for row in rows])), key=lambda pair: pair[1])
+def group_by_phase(plan: Plan) -> list[tuple[PlanPhase, list[int]]]:
+    """Return the phases in order, each with the indexes of its steps."""
+    groups = groupby(enumerate(list_phases(plan)), key=lambda pair: pair[1])
     return [(phase, [index for index, _ in group]) for phase, group in groups]
+
+
+def list_phases(plan: Plan) -> tuple[PlanPhase, ...]:
+    """Return the phase of each step. The rest of a reviewed plan keeps the phases that the reviewer saw."""
+    if plan.reviewed is not None:
+        phases, numbers = assign_phases(plan.reviewed.steps), find_reviewed_numbers(plan, plan.reviewed)
+        if len(numbers) == len(plan.steps):
+            return tuple(phases[number - 1] for number in numbers)
+    return assign_phases(plan.steps)
 
 
 def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -13,6 +14,8 @@ from harness.cluster import CENTRAL, DATABASES, health
 from harness.errors import ExitCode
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
+from harness.report.plan_text import list_phases
+from harness.runner.runner import Runner
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 from tests.support.views import A, C, D, healthy
@@ -190,3 +193,26 @@ def test_documented_procedure_passes_quick_gate(verb, tmp_path, monkeypatch):
     result = ovnswap("gate", f"blocks_{verb}:{verb}", "--depth", "quick", "--jobs", "1")
 
     assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize("verb", VERBS)
+def test_rest_of_plan_keeps_its_safe_points_and_phases_after_every_stop(verb):
+    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1), Tape(seed=5))) as lab:
+        start = lab.view()
+        plan = build_marked_plan(start, select_nodes(verb, C, D))
+        plan = replace(plan, steps=tuple(step for step in plan.steps if not isinstance(step, steps.RunCommand)))
+        views = {}
+
+        def record_view(progress):
+            if progress.kind in ("done", "skipped"):
+                views[progress.number] = lab.view()
+
+        Runner(lab, plan, watch=record_view).run()
+
+    safe_points = plan.find_safe_points(start)
+    assert len(views) == len(plan.steps)
+    for number in range(1, len(plan.steps)):
+        rest = replace(plan, steps=plan.steps[number:], reviewed=plan)
+        assert list_phases(rest) == list_phases(plan)[number:]
+        if safe_points[number]:
+            assert rest.find_safe_points(views[number]) == safe_points[number:], f"stopped after step {number}"

@@ -62,7 +62,7 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.procedures.steps.transfer import can_transfer
-from harness.report.plan_text import assign_phases
+from harness.report.plan_text import list_phases
 from harness.report.run_outcome import format_port_lines
 from harness.report.status_text import check_lines
 from harness.report.wording import TOLERANCE, format_tolerance, short_subject
@@ -427,7 +427,7 @@ def _format_step(
     holds_lock: bool = False,
 ) -> list[str]:
     step, remaining = plan.steps[number - 1], plan.steps[number - 1 :]
-    phases = assign_phases(plan.steps)
+    phases = list_phases(plan)
     phase = phases[number - 1]
     impact = replace(plan, steps=remaining).forecast(view)[0]
     tolerance = format_tolerance(impact.during)
