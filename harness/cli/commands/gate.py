@@ -220,7 +220,8 @@ _SELECTION_OPTIONS = ("faults", "shard", "dask")
     "--report",
     type=DIRECTORY,
     metavar="DIR",
-    help="Write gate.txt, gate.html, gate.json, junit.xml and summary.md to DIR, which is created if needed.",
+    help="Write gate.txt, gate.html, gate.json, junit.xml, summary.md and replays.json to DIR, which is created "
+    "if needed.",
 )
 @click.option(
     "--summary",

@@ -116,7 +116,7 @@ _options = combine_options(
         "--report",
         type=DIRECTORY,
         metavar="DIR",
-        help="Write receipt.json, report.txt and report.html to DIR, which is created if needed.",
+        help="Write receipt.json, report.txt, report.html and replays.json to DIR, which is created if needed.",
     ),
     details_option,
     click.option("--no-faults", is_flag=True, help="Run once without faults, and print the event log."),
