@@ -21,7 +21,7 @@ from harness.report.rehearsal.baseline import record_baseline
 from harness.report.rehearsal.decision import Decision, build_decision
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
-from tests.support.messages import build_reasons, labeled, mentions
+from tests.support.messages import build_reasons, labeled, mentions, numbers_in
 from tests.support.paths import TRANSCRIPTS_DIR
 from tests.support.rehearsal_page import (
     CASE,
@@ -79,10 +79,56 @@ def test_duration_names_pause_between_steps_only_if_rehearsal_had_one() -> None:
         assert ("25 s between steps" in dict(decision.answers)["takes"]) == bool(pace)
 
 
-def test_summary_explains_harm_only_if_runs_had_any() -> None:
-    assert mentions(decide().summary, "none failed", "risk", "1 exempt", "1 lost quorum")
-    assert decide((CRASH,)).summary.endswith("none failed")
-    assert not decide((CRASH,), exposure=None).risks
+@pytest.mark.slow
+def test_duration_is_total_with_pauses_between_steps() -> None:
+    baseline = record_baseline(CASE)
+    decisions = (build_decision(build_rehearsal(case=replace(CASE, pace=pace)), baseline) for pace in (0.0, 60.0))
+    without_pauses, with_pauses = (numbers_in(dict(decision.answers)["takes"])[0] for decision in decisions)
+    assert with_pauses == without_pauses + len(baseline.plan.steps) - 1
+
+
+def test_headline_attributes_risks_to_faults_without_run_counts() -> None:
+    header = Reader(render(build_page()).partition("<body>")[2].partition("</header>")[0]).text
+    assert mentions(header, "no harm", "risks come from the faults")
+    assert not any(word in header for word in ("exempt", "none failed", "lost quorum"))
+    assert "risk" not in decide((CRASH,), exposure=None).finding
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"runs": ()},
+        {"runs": (replace(CRASH, verdict=Verdict.VOID),)},
+        {"runs": (replace(CRASH, verdict=Verdict.UNSAFE, problems=build_reasons("P2: rows lost")),)},
+        {"case": replace(CASE, request=replace(CASE.request, accept_stall=True))},
+    ],
+)
+def test_procedure_is_not_called_harmless_without_evidence(changes: dict[str, Any]) -> None:
+    assert not decide(**changes).finding
+
+
+def test_rollback_says_what_to_do_without_quorum() -> None:
+    assert mentions(dict(decide().answers)["rollback"], "quorum is lost", "ovnswap plan recover")
+
+
+def test_incomplete_rehearsal_says_what_earns_approval() -> None:
+    assert mentions(decide(fault_names=("crash",)).recommendation, "full rehearsal must pass")
+
+
+@pytest.mark.parametrize("procedure", ["documented", "team:remove"])
+def test_failure_names_guarded_procedure_only_instead_of_documented_one(procedure: str) -> None:
+    case = replace(CASE, request=replace(CASE.request, procedure=procedure))
+    run = replace(FAULT_FREE, case=case, verdict=Verdict.UNSAFE, problems=build_reasons("P2: sb lost quorum"))
+    decision = decide((run,), case=case)
+    for text in (decision.recommendation, decision.risks[0].outlook):
+        assert ("guarded" in text) == (procedure == "documented")
+    assert mentions(decision.cause, "southbound database lost quorum")
+
+
+def test_other_risks_are_unevaluated_only_if_change_fails_without_fault() -> None:
+    for run in (FAULT_FREE, CRASH):
+        risks = decide((replace(run, verdict=Verdict.UNSAFE, problems=build_reasons("P2: rows lost")),)).risks
+        assert ("not evaluated" in risks[-1].outlook) == (run is FAULT_FREE)
 
 
 def test_risks_list_worst_damage_first_and_say_what_prevents_it() -> None:
@@ -122,7 +168,7 @@ def test_finished_run_with_long_stall_is_not_called_stuck() -> None:
     run = replace(FAULT_FREE, verdict=Verdict.STUCK, problems=(stall,), stalls=(44.0, 1.0))
     text = format_rehearsal(build_rehearsal((run,)), details=True)
     assert "stuck" not in text.lower()
-    (risk,) = labeled(text, "risk")
+    risk, _unevaluated = labeled(text, "risk")
     assert mentions(risk, "no fault", "44 s")
 
 

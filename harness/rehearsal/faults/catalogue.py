@@ -332,7 +332,7 @@ _ALL_FAULTS = (
     ),
     _interference(
         "auto-kick",
-        "automation kicks servers that its outdated member list lacks",
+        "other automation removes a new member by mistake",
         OperatorFault.KICKS,
         kind=Interference.REPEATED_KICKS,
         order=GateOrder.NORMAL,

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import CONTROLLER, Backup, FoundCluster, RestoreBackup, SetEnv
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.receipt import FIRST_ROUND, PASSED
@@ -22,6 +24,10 @@ from harness.util.files import display_name
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
+_DATABASE_NAMES = {"nb": "the northbound database", "sb": "the southbound database"}
+_DATABASE_AS_SUBJECT = re.compile(r"(?:^|(?<=: ))[ns]b(?= )")
+"""An abbreviation at the start of a clause. Elsewhere, it can be a part of a command or of a name."""
+
 
 @dataclass(frozen=True, slots=True)
 class Decision:
@@ -30,6 +36,7 @@ class Decision:
     Attributes:
         verdict: The first words of the verdict line, which scripts match.
         summary: The number of runs and their results.
+        finding: A statement that the procedure caused no harm, or "" if the runs do not show that.
         cause: The cause of the worst failure, or "".
         answers: The duration, the impact on pods, the rollback, and the scope and the limits of the test. Each is a
             (label, text) pair.
@@ -37,6 +44,7 @@ class Decision:
 
     verdict: str
     summary: str
+    finding: str
     recommendation: str
     cause: str
     changes: tuple[Change, ...]
@@ -52,14 +60,16 @@ def build_decision(rehearsal: Rehearsal, baseline: Baseline) -> Decision:
         ("rollback", " ".join(_describe_rollback(baseline))),
         *((remark.label, remark.text) for remark in _describe_test(rehearsal)),
     ]
+    risks = list_risks(rehearsal)
     return Decision(
         verdict=_name_verdict(rehearsal),
         summary=describe_runs(rehearsal),
+        finding=_describe_finding(rehearsal, has_risks=bool(risks)),
         recommendation=_recommend(rehearsal),
-        cause="" if failure is None else describe_cause(failure.shortest_run),
+        cause="" if failure is None else _name_databases(describe_cause(failure.shortest_run)),
         changes=list_changes(baseline.plan, baseline.view),
         answers=tuple((label, clean(text)) for label, text in answers),
-        risks=list_risks(rehearsal),
+        risks=risks,
     )
 
 
@@ -68,17 +78,38 @@ def _name_verdict(rehearsal: Rehearsal) -> str:
     return f"interrupted: {verdict}" if rehearsal.is_interrupted else verdict
 
 
+def _name_databases(text: str) -> str:
+    return _DATABASE_AS_SUBJECT.sub(lambda match: _DATABASE_NAMES[match[0]], text)
+
+
+def _describe_finding(rehearsal: Rehearsal, *, has_risks: bool) -> str:
+    tally, restarts = rehearsal.tally, rehearsal.switch_restarts
+    if tally.failed_runs or rehearsal.again.differing or not tally.effective_runs:
+        return ""
+    # These runs pass although the procedure itself disrupts pods.
+    has_stall = rehearsal.case.request.accept_stall or rehearsal.fault_free_stall > MAX_STALL_SECONDS
+    if has_stall or (restarts is not None and restarts.without_handover):
+        return ""
+    finding = "The procedure itself caused no harm in these tests."
+    if has_risks:
+        finding += " The risks come from the faults that the tests injected, such as a node failure."
+    return finding
+
+
 def _recommend(rehearsal: Rehearsal) -> str:
     if rehearsal.tally.failed_runs:
+        if rehearsal.case.request.procedure == ProcedureName.DOCUMENTED:
+            return "Do not use the documented procedure. Rehearse ovnswap's guarded procedure instead."
         return "Do not make this change. Fix the cause, and rehearse again."
     if rehearsal.again.differing:
         return "Do not rely on this rehearsal."
     if rehearsal.verdict != PASSED:
         if rehearsal.coverage_level == FIRST_ROUND and not describe_gaps(rehearsal):
             return "Complete the rehearsal before you approve, unless your policy accepts the first round."
-        return "Do not approve yet. The runs that were not tried can still fail."
+        where = "" if rehearsal.options.cluster_files else " with your cluster file"
+        return f"Do not approve yet. First, the full rehearsal must pass{where}."
     if rehearsal.case.spec.uncopied_problems:
-        return "Do not approve yet. The cluster has problems that the lab did not copy."
+        return "Do not approve yet. Fix the cluster's problems that the lab did not copy, and rehearse again."
     if not rehearsal.options.cluster_files:
         return "The procedure passed on an example cluster. Rehearse with your cluster file before you approve."
     if any(_list_limits(rehearsal)):
@@ -90,13 +121,14 @@ def _describe_duration(rehearsal: Rehearsal, baseline: Baseline) -> str:
     seconds = baseline.step_seconds
     if len(seconds) < len(baseline.plan.steps):
         return "Unknown, because the change did not finish even without a fault."
+    pauses = rehearsal.case.pace * (len(baseline.plan.steps) - 1)
     if baseline.estimate.is_complete:
-        text, caveat = f"About {format_minutes(baseline.estimate.total)}", "A real cluster can take longer."
+        text, caveat = f"About {format_minutes(baseline.estimate.total + pauses)}", "A real cluster can take longer."
     else:
-        text = f"About {format_minutes(sum(seconds.values()))} in the lab"
+        text = f"About {format_minutes(sum(seconds.values()) + pauses)} in the lab"
         caveat = "A real cluster can take much longer, especially with many nodes."
     if rehearsal.case.pace:
-        text += f", plus {format_seconds(rehearsal.case.pace)} between steps"
+        text += f", including {format_seconds(rehearsal.case.pace)} between steps"
     if rehearsal.command_step_count:
         text += f", plus {count_noun(rehearsal.command_step_count, 'command step')}"
     return f"{text}. {caveat}"
@@ -108,7 +140,7 @@ def _list_pod_impacts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[str]
     if restarts is None:
         yield "The effect on running pods was not measured."
     elif restarts.without_handover:
-        yield "Running pods can lose traffic, because ovs-ovn restarts without a flow handover."
+        yield "Running pods can lose traffic, because ovs-ovn stops before its replacement starts."
     elif restarts.with_handover:
         yield "Running pods keep their network, but can lose packets while their node's ovs-ovn restarts."
     else:
@@ -131,7 +163,8 @@ def _describe_rollback(baseline: Baseline) -> Iterator[str]:
     elif reversible:
         when = "" if reversible == len(plan.steps) else f" up to step {reversible}"
         command = f"ovnswap abort --rollback{procedure_option(plan.author)}"
-        yield f"`{command}` restores the previous members{when} (needs quorum, not rehearsed)."
+        yield f"`{command}` restores the previous members{when} (not rehearsed)."
+        yield "If quorum is lost, first bring the failed member back, or use `ovnswap plan recover`."
     else:
         yield "None. If the run is interrupted, `ovnswap resume` finishes it."
     data_steps = (type(step) for step in plan.steps if type(step) in (FoundCluster, RestoreBackup))

@@ -41,6 +41,8 @@ def decision_lines(decision: Decision) -> Iterator[str]:
         yield from wrap_text(f"{risk.cost} {risk.outlook}", f"{_INDENT}-> ")
     if decision.risks:
         yield ""
+    if decision.finding:
+        yield from _format_answer("result", decision.finding)
     yield from _format_answer("advice", decision.recommendation)
     yield from _format_answer("verdict", f"{decision.verdict}: {decision.summary}")
     if decision.cause:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.invariants import rate_damage
 from harness.invariants.base import Damage
@@ -39,13 +39,19 @@ class Risk(NamedTuple):
     outlook: str
 
 
+_UNEVALUATED = Risk(
+    "A fault occurs during the change.", "Unknown, and possibly worse.", "The other risks were not evaluated."
+)
+
+
 def list_risks(rehearsal: Rehearsal) -> tuple[Risk, ...]:
     """Return the worst failure, then the damage in exempt runs, and then the outages that do no lasting damage."""
     risks = []
     if (failure := find_worst_failure(rehearsal)) is not None:
         risks.append(_describe_failure(failure.shortest_run))
         if not failure.shortest_run.case.planned_faults:
-            return tuple(risks)  # The other runs share this failure, so they do not show what their faults cost.
+            # The other runs share this failure, so they do not show what their faults cost.
+            return *risks, _UNEVALUATED
     risks += [*_list_exempt_risks(rehearsal), *_list_exposure_risks(rehearsal), *_list_outage_risks(rehearsal)]
     tally = rehearsal.tally
     # If the run without faults skips the handover, that is not a risk but a certain impact on pods.
@@ -65,7 +71,9 @@ def _describe_failure(run: RunSummary) -> Risk:
         cost = f"New pods wait {format_seconds(max(run.stalls))}."
     else:
         cost = "An unfinished change or an unhealthy cluster."
-    return Risk(_describe_faults(run.case.planned_faults), cost, "This fails the rehearsal. Fix the procedure.")
+    is_documented = run.case.request.procedure == ProcedureName.DOCUMENTED
+    fix = "Use the guarded procedure." if is_documented else "Fix the procedure."
+    return Risk(_describe_faults(run.case.planned_faults), cost, f"This fails the rehearsal. {fix}")
 
 
 def _list_exempt_risks(rehearsal: Rehearsal) -> Iterator[Risk]:

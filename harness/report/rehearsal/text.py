@@ -374,11 +374,7 @@ def describe_runs(rehearsal: Rehearsal) -> str:
     tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
     if rehearsal.coverage_level == FIRST_ROUND:
         tried = f"first round done ({tried})"
-    text = f"{tried}, {tally.failed_runs or 'none'} failed"
-    counts = {"exempt": tally.exempt_runs, "lost quorum": tally.passed_with_quorum_loss}
-    if harm := ", ".join(f"{count:,} {name}" for name, count in counts.items() if count):
-        text += f". Harm from the fault itself counts as a risk, not as a failure (runs: {harm})"
-    return text
+    return f"{tried}, {tally.failed_runs or 'none'} failed"
 
 
 def name_verdicts(tally: RehearsalTally) -> dict[Verdict, str]:
