@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import sys
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -23,6 +24,9 @@ from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.tiers", "ci.sampling", "ci.time_budget", "ci.searches.plugin")
 gc.set_threshold(100_000)  # With Python's default of 700, garbage collection takes a third of the test collection time.
+# A lazy import that is first used while a test has patched its source would keep the patch for all later tests.
+# Commands that run in a subprocess still import lazily.
+sys.set_lazy_imports_filter(lambda importer, *_: not importer.startswith("harness."))
 
 RUNS_ALL_CASES = os.environ.get("OVN_SAMPLE") == "all"
 """Whether all tests run, without samples, as in ``make nightly``."""

@@ -19,13 +19,13 @@ import click
 
 from harness import __version__
 from harness.cli.help_text import HelpContext
-from harness.cli.interrupts import START_TIME_KEY, interruptible
-from harness.cli.output import error_lines, print_message
-from harness.cli.suggestions import ARGUMENTS_KEY, add_cluster_arguments
 from harness.errors import ExitCode, OvnswapError, WaitTimeout
 from harness.util import compiled
-from harness.util.signals import block_signals
 from harness.util.timeout import STUCK_ADVICE, Stuck
+lazy from harness.cli.commands import completion
+lazy from harness.cli.interrupts import START_TIME_KEY, interruptible
+lazy from harness.cli.output import error_lines, print_message
+lazy from harness.cli.suggestions import ARGUMENTS_KEY, add_cluster_arguments
 
 INTERNAL_ERROR_EXIT_CODE = 70
 """The exit code for an internal error in ovnswap (EX_SOFTWARE in sysexits.h)."""
@@ -101,8 +101,7 @@ class Application(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the subcommand, importing it on first use (see "Lazily Loading Subcommands" in click's docs)."""
         if cmd_name in COMMANDS and cmd_name not in self.commands:
-            with block_signals():
-                module = importlib.import_module(f"harness.cli.commands.{cmd_name}")
+            module = importlib.import_module(f"harness.cli.commands.{cmd_name}")
             self.add_command(getattr(module, cmd_name), cmd_name)
         return super().get_command(ctx, cmd_name)
 
@@ -300,6 +299,4 @@ def main() -> NoReturn:
 
 def complete_for_kubectl() -> NoReturn:
     """Print completions for kubectl. This is the entry point of ``kubectl_complete-ovnswap``."""
-    from harness.cli.commands.completion import complete_for_kubectl
-
-    complete_for_kubectl(cli)
+    completion.complete_for_kubectl(cli)

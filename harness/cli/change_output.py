@@ -5,32 +5,29 @@ from __future__ import annotations
 import contextlib
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
-from harness.cli.options.run import RunOptions
-from harness.cli.output import ReaderGone, can_redraw, print_message, progress_console, write, write_with_fallback
-from harness.cli.suggestions import add_cluster_arguments
-from harness.cluster import ClusterView
 from harness.errors import BadInput, ExitCode, Interrupted
-from harness.operations.callbacks import Callbacks, Proposal
-from harness.operations.changes import ChangeResult, ResultKind
-from harness.operations.stop_control import RunControl
-from harness.procedures.plan import Plan
-from harness.rehearsal.durations import estimate_durations
-from harness.report import json_data
-from harness.report.page import render
-from harness.report.plan_changes import list_changes
-from harness.report.plan_text import plan_lines
-from harness.report.run_live import LiveReporter, PlainReporter, Reporter
-from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
-from harness.report.status_text import format_checklist
 from harness.util.files import TextFiles
 from harness.util.quoting import word
-
-if TYPE_CHECKING:
-    from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.cli.options.run_values import RunOptions
+lazy from harness.cli.output import ReaderGone, can_redraw, print_message, progress_console, write, write_with_fallback
+lazy from harness.cli.suggestions import add_cluster_arguments
+lazy from harness.cluster import ClusterView
+lazy from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.operations.callbacks import Callbacks, Proposal
+lazy from harness.operations.changes import ChangeResult, ResultKind
+lazy from harness.operations.stop_control import RunControl
+lazy from harness.procedures.plan import Plan
+lazy from harness.rehearsal.durations import estimate_durations
+lazy from harness.report import json_data
+lazy from harness.report.page import render
+lazy from harness.report.plan_changes import list_changes
+lazy from harness.report.plan_text import plan_lines
+lazy from harness.report.run_live import LiveReporter, PlainReporter, Reporter
+lazy from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
+lazy from harness.report.status_text import format_checklist
 
 
 def terminal_callbacks(options: RunOptions) -> Callbacks:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.cli.output import make_directory, print_message, write_atomically
-from harness.gate.controllers import campaign
-from harness.gate.controllers.controller import Controller
-from harness.gate.result import ControllerReport
-from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
+lazy from harness.cli.output import make_directory, print_message, write_atomically
+lazy from harness.gate.controllers import campaign
+lazy from harness.gate.controllers.controller import Controller
+lazy from harness.gate.result import ControllerReport
+lazy from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
 
 
 def run_controller_gate(

@@ -8,28 +8,28 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness.cli.gate_output import REPORT_FILES, write_reports
-from harness.cli.inputs.gate import load_job, supervise_gate
-from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
-from harness.cli.output import make_directory, print_message, write
-from harness.cli.protected_files import check_different_files
 from harness.errors import BadInput, ExitCode, Inconclusive, OvnswapError
-from harness.gate.base_commit import BaseCommit, list_untracked_files, open_merge_base
-from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
-from harness.gate.changed_files import Selection, select_all_procedures, select_changed_procedures
-from harness.gate.directory_result import DirectoryResult
-from harness.gate.report.directory import (
+from harness.util.phrases import count_noun
+from harness.util.quoting import quote_path
+from harness.util.timeout import STUCK_ADVICE, Stuck
+lazy from harness.cli.gate_output import REPORT_FILES, write_reports
+lazy from harness.cli.inputs.gate import load_job, supervise_gate
+lazy from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
+lazy from harness.cli.output import make_directory, print_message, write
+lazy from harness.cli.protected_files import check_different_files
+lazy from harness.gate.base_commit import BaseCommit, list_untracked_files, open_merge_base
+lazy from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
+lazy from harness.gate.changed_files import Selection, select_all_procedures, select_changed_procedures
+lazy from harness.gate.directory_result import DirectoryResult
+lazy from harness.gate.report.directory import (
     build_directory_page,
     format_directory_report,
     format_directory_summary,
     format_overall_verdict,
 )
-from harness.gate.result import PASSED, GateResult
-from harness.gate.settings import GateSettings, PullRequest
-from harness.project.config import GateConfig
-from harness.util.phrases import count_noun
-from harness.util.quoting import quote_path
-from harness.util.timeout import STUCK_ADVICE, Stuck
+lazy from harness.gate.result import PASSED, GateResult
+lazy from harness.gate.settings import GateSettings, PullRequest
+lazy from harness.project.config import GateConfig
 
 
 def gate_directory(arguments: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:

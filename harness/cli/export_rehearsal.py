@@ -5,19 +5,19 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
-from harness.cli.inputs.runbooks import SelectedRunbook
-from harness.cli.output import print_message
-from harness.gate.subject import translate_plan
-from harness.rehearsal import single_run
-from harness.rehearsal.campaign import BaselineFailed
-from harness.rehearsal.case import Case
-from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.replay import replay_case
-from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.verdict import Verdict
-from harness.runbooks.execution.exports.operators import UnsupportedExport
-from harness.runbooks.execution.exports.text import ExportedText
-from harness.runbooks.reader import read_saved_plan
+lazy from harness.cli.inputs.runbooks import SelectedRunbook
+lazy from harness.cli.output import print_message
+lazy from harness.gate.subject import translate_plan
+lazy from harness.rehearsal import single_run
+lazy from harness.rehearsal.campaign import BaselineFailed
+lazy from harness.rehearsal.case import Case
+lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.rehearsal.replay import replay_case
+lazy from harness.rehearsal.single_run import RunSummary
+lazy from harness.rehearsal.verdict import Verdict
+lazy from harness.runbooks.execution.exports.operators import UnsupportedExport
+lazy from harness.runbooks.execution.exports.text import ExportedText
+lazy from harness.runbooks.reader import read_saved_plan
 
 
 def add_export(case: Case, selected: SelectedRunbook, backend: str) -> Case:

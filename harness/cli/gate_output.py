@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from harness.cli.options.gate import GateOptions
-from harness.cli.output import print_message, write_atomically
 from harness.cli.replay_records import RECORDS_FILE, save_records
 from harness.errors import BadInput
-from harness.gate.report.github import SUMMARY_LIMIT
-from harness.gate.report.text import build_replay_arguments
-from harness.gate.result import GateResult
-from harness.report.page import Page, render
+lazy from harness.cli.options.gate import GateOptions
+lazy from harness.cli.output import print_message, write_atomically
+lazy from harness.gate.report.github import SUMMARY_LIMIT
+lazy from harness.gate.report.text import build_replay_arguments
+lazy from harness.gate.result import GateResult
+lazy from harness.report.page import Page, render
 
 REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html", RECORDS_FILE)
 

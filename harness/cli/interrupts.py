@@ -6,8 +6,8 @@ from contextlib import AbstractContextManager
 from itertools import count
 from types import FrameType
 
-from harness.cli.output import print_message
 from harness.util.signals import handle_signals
+lazy from harness.cli.output import print_message
 
 START_TIME_KEY = "harness.began"
 """The key in click's ``Context.meta`` for the command's start time on the monotonic clock."""

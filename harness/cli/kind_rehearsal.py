@@ -11,21 +11,8 @@ import click
 from click.core import ParameterSource
 
 from harness import executors
-from harness.cli.interrupts import protect_cleanup
-from harness.cli.options.values import is_option_set
-from harness.cli.output import print_message, write_with_fallback
-from harness.cli.rehearsal_output import RehearseOptions, live_events
-from harness.cluster import ClusterView, Versions
-from harness.cluster.faults import FaultKind
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.executors.kind import host, installation, lab_script, lifecycle
-from harness.executors.kind.faults import SUPPORTED_FAULTS
-from harness.executors.kind.lab_script import MAX_NODES
 from harness.rehearsal import campaign, receipt
-from harness.rehearsal.campaign import RehearsalRequest
-from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.comparison import (
     Comparison,
     ComparisonListener,
@@ -37,12 +24,7 @@ from harness.rehearsal.comparison import (
     predict,
     simulate_steps,
 )
-from harness.rehearsal.control_run import Controls
-from harness.rehearsal.depth import Depth
-from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS, OLD_FILES
-from harness.rehearsal.verdict import Verdict
-from harness.report import json_data
 from harness.report.rehearsal.comparison import (
     INCONCLUSIVE,
     ComparisonReport,
@@ -51,9 +33,27 @@ from harness.report.rehearsal.comparison import (
     describe_case,
     describe_result,
 )
-from harness.report.wording import format_count
-from harness.runner.recorder import RunRecorder
 from harness.util.durations import format_rough_duration
+lazy from harness.cli.interrupts import protect_cleanup
+lazy from harness.cli.options.values import is_option_set
+lazy from harness.cli.output import print_message, write_with_fallback
+lazy from harness.cli.rehearsal_output import RehearseOptions, live_events
+lazy from harness.cluster import ClusterView, Versions
+lazy from harness.cluster.faults import FaultKind
+lazy from harness.cluster.procedure_names import PlanVerb, ProcedureName
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.executors.kind import host, installation, lab_script, lifecycle
+lazy from harness.executors.kind.faults import SUPPORTED_FAULTS
+lazy from harness.executors.kind.lab_script import MAX_NODES
+lazy from harness.rehearsal.campaign import RehearsalRequest
+lazy from harness.rehearsal.case import Case, PlannedFault, Position
+lazy from harness.rehearsal.control_run import Controls
+lazy from harness.rehearsal.depth import Depth
+lazy from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
+lazy from harness.rehearsal.verdict import Verdict
+lazy from harness.report import json_data
+lazy from harness.report.wording import format_count
+lazy from harness.runner.recorder import RunRecorder
 
 BACKEND = "kind"
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import click
 
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.snapshot import print_assumptions, take_snapshot
-from harness.cli.output import ReaderGone, print_message, write, write_atomically
 from harness.errors import BadInput, OvnswapError
-from harness.report.prometheus import format_failed_collection, format_metrics
-from harness.report.status import StatusReport, build_status_report
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.snapshot import print_assumptions, take_snapshot
+lazy from harness.cli.output import ReaderGone, print_message, write, write_atomically
+lazy from harness.report.prometheus import format_failed_collection, format_metrics
+lazy from harness.report.status import StatusReport, build_status_report
 
 
 def export_metrics(context: click.Context, path: Path | None, *, skips_damaged_files: bool) -> StatusReport:

@@ -11,21 +11,21 @@ from functools import partial
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig, snapshot
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import has_path_syntax, select_input_paths, suggesting_path
 from harness.cli.options.common import accept_option, combine_options, output_options, run_options, source_options
 from harness.cli.options.completion import complete_members
-from harness.cli.output import check_writable, print_message, write_with_fallback
-from harness.cli.suggestions import add_cluster_arguments
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode, OvnswapError
-from harness.operations.node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
-from harness.procedures.stop import checks as stop_checks
-from harness.procedures.stop.live import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
-from harness.report.run_live import Heartbeat
-from harness.report.stop_verdict import format_stop_verdict
 from harness.util.durations import parse_seconds
+lazy from harness.cli.inputs import kubeconfig, new_cluster, snapshot
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.files import has_path_syntax, select_input_paths, suggesting_path
+lazy from harness.cli.output import check_writable, print_message, write_with_fallback
+lazy from harness.cli.suggestions import add_cluster_arguments
+lazy from harness.cluster.preflight import OK, REFUSED, WARN, Check
+lazy from harness.operations.node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
+lazy from harness.procedures.stop import checks as stop_checks
+lazy from harness.procedures.stop.live import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
+lazy from harness.report.run_live import Heartbeat
+lazy from harness.report.stop_verdict import format_stop_verdict
 
 MIN_HOLD_SECONDS, MAX_HOLD_SECONDS = 60, 86400
 """The range of ``--hold``. A shorter reservation could expire before the command has finished."""
@@ -221,7 +221,6 @@ def _poll_cluster(attempt: Callable[[], _Answer], wait: float) -> _Answer:
 
 
 def _poll_lab(source: ClusterSource, request: StopRequest, wait: float, *, prepare: bool) -> _Answer:
-    from harness.cli.inputs import new_cluster  # Imported lazily because it loads the simulator.
 
     def attempt() -> _Answer:
         view, accept_stall = lab.view(), request.accept_stall

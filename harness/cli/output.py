@@ -11,21 +11,20 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy import yaml
+lazy from rich.console import Console
 
-from harness.cli.inputs.files import contains_cluster_state
-from harness.cli.protected_files import check_not_protected
-from harness.cli.suggestions import add_cluster_arguments, command_that_reads
 from harness.errors import BadInput, OvnswapError
-from harness.report.layout import wrap_if_prose
 from harness.util.terminal_text import printable
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    from harness.report.plan_text import StyledLine
+lazy from harness.cli.inputs.files import contains_cluster_state
+lazy from harness.cli.protected_files import check_not_protected
+lazy from harness.cli.suggestions import add_cluster_arguments, command_that_reads
+lazy from harness.report import terminal
+lazy from harness.report.layout import wrap_if_prose
+lazy from harness.report.plan_text import StyledLine
+lazy from harness.report.wording import format_remediation
 
 BROKEN_PIPE_EXIT_CODE = 141
 """The exit code if stdout's reader has closed the pipe. Shells report the same code for SIGPIPE."""
@@ -62,7 +61,6 @@ def print_message(line: str) -> None:
 
 def error_lines(error: OvnswapError) -> list[str]:
     """Format ``error`` as one line. If its fix has several steps, list them on separate, indented lines."""
-    from harness.report.wording import format_remediation  # Imported here to keep the startup fast.
 
     introduction, steps = format_remediation(f"fix: {error.todo}")
     if not steps:
@@ -76,8 +74,6 @@ def show(lines: Sequence[str] | Sequence[StyledLine], path: Path | None) -> None
     # Make a cheap version of rich's terminal check first, to avoid importing rich for pipes and files.
     may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)
     if path is None and may_be_terminal and (console := data_console()).is_terminal:
-        from harness.report import terminal
-
         with _handle_stdout_errors():
             console.print(terminal.colorize(lines), crop=False)
     else:
@@ -137,8 +133,6 @@ def write(text: str, path: Path | None, *, folds: bool = False, is_private: bool
     """
     context = click.get_current_context(silent=True)
     if context is not None and AS_YAML in context.meta and text.startswith("{"):
-        import yaml  # Imported lazily because it is slow to load.
-
         text = yaml.safe_dump(json.loads(text), sort_keys=False, allow_unicode=True)
     if not text.endswith("\n"):
         text += "\n"
@@ -209,7 +203,6 @@ def write_atomically(path: Path, text: str, *, mode: int = 0o600) -> None:
 
 def data_console() -> Console:
     """Return the console for tables on stdout. It honors NO_COLOR, FORCE_COLOR and TERM=dumb."""
-    from rich.console import Console
 
     class DataConsole(Console):
         def on_broken_pipe(self) -> None:
@@ -221,7 +214,6 @@ def data_console() -> Console:
 
 def progress_console() -> Console:
     """Return the console for progress on stderr. A closed pipe or terminal must not interrupt a run."""
-    from rich.console import Console
 
     class ProgressConsole(Console):
         def on_broken_pipe(self) -> None:

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import click
 
-from harness.cli.suggestions import ARGUMENTS_KEY
 from harness.errors import BadInput
 from harness.util.files import MIB, read_bounded
+lazy from harness.cli.suggestions import ARGUMENTS_KEY
 
 _OUTPUT_PARAMETERS = ("path", "report", "job_summary")
 

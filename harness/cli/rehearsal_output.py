@@ -9,7 +9,20 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.cli.options.values import OptionGroup
-from harness.cli.output import (
+from harness.errors import BadInput, ExitCode
+from harness.rehearsal.campaign import (
+    MAX_TRACED_FAILURES,
+    ProgressCallback,
+    ProgressListener,
+    Rehearsal,
+    RehearsalRequest,
+    check_targets,
+)
+from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
+from harness.runner.recorder import RunRecorder
+from harness.util.quoting import clean
+from harness.util.signals import Halted, allow_interruption, stop_on_signals
+lazy from harness.cli.output import (
     ProgressPrinter,
     can_redraw,
     make_directory,
@@ -20,43 +33,32 @@ from harness.cli.output import (
     write_atomically,
     write_with_fallback,
 )
-from harness.cli.replay_records import RECORDS_FILE, save_records
-from harness.cluster.runs.recording import MarkKind, Recording
-from harness.errors import BadInput, ExitCode
-from harness.operations.replan import rehearsal_advice
-from harness.procedures.plan import Plan
-from harness.procedures.request import build_plan
-from harness.rehearsal import campaign, receipt, single_run, worker_pool
-from harness.rehearsal.campaign import (
-    MAX_TRACED_FAILURES,
-    ProgressCallback,
-    ProgressListener,
-    Rehearsal,
-    RehearsalRequest,
-    check_targets,
-)
-from harness.rehearsal.case import Case
-from harness.rehearsal.depth import Depth
-from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.statistics import RehearsalTally, RunResult
-from harness.rehearsal.verdict import FAILING_VERDICTS
-from harness.report import json_data
-from harness.report.rehearsal.baseline import Baseline, record_baseline
-from harness.report.rehearsal.brief import format_first_failure
-from harness.report.rehearsal.decision import build_decision
-from harness.report.rehearsal.decision_text import rehearsal_lines
-from harness.report.rehearsal.json_data import rehearsal_data
-from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
-from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
-from harness.report.rehearsal.text import (
+lazy from harness.cli.replay_records import RECORDS_FILE, save_records
+lazy from harness.cluster.runs.recording import MarkKind, Recording
+lazy from harness.operations.replan import rehearsal_advice
+lazy from harness.procedures.plan import Plan
+lazy from harness.procedures.request import build_plan
+lazy from harness.rehearsal import campaign, receipt, single_run, worker_pool
+lazy from harness.rehearsal.case import Case
+lazy from harness.rehearsal.depth import Depth
+lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.rehearsal.statistics import RehearsalTally, RunResult
+lazy from harness.rehearsal.verdict import FAILING_VERDICTS
+lazy from harness.report import json_data
+lazy from harness.report.page import render
+lazy from harness.report.rehearsal.baseline import Baseline, record_baseline
+lazy from harness.report.rehearsal.brief import format_first_failure
+lazy from harness.report.rehearsal.decision import build_decision
+lazy from harness.report.rehearsal.decision_text import rehearsal_lines
+lazy from harness.report.rehearsal.json_data import rehearsal_data
+lazy from harness.report.rehearsal.page import rehearsal_page
+lazy from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
+lazy from harness.report.rehearsal.text import (
     describe_fault_plans,
     estimate_lines,
     find_worst_failure,
     step_lines,
 )
-from harness.runner.recorder import RunRecorder
-from harness.util.quoting import clean
-from harness.util.signals import Halted, allow_interruption, stop_on_signals
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,8 +261,6 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Basel
         pairs=rehearsal.pairs,
         determinism=rehearsal.again,
     )
-    from harness.report.page import render  # Imported lazily because it is slow to load.
-    from harness.report.rehearsal.page import rehearsal_page
 
     recordings: list[Recording] = []  # Rerun each failure to record its timeline, while time remains.
     with suppress(Halted), allow_interruption():

@@ -20,20 +20,22 @@ from pathlib import Path
 from typing import Any
 
 from harness import __version__, tape
-from harness.cli.output import print_message, write_atomically
 from harness.cluster import Versions
 from harness.cluster.sizes import DatabaseSizes
-from harness.cluster.spec import ClusterSpec, override_versions
 from harness.errors import BadInput, parsing_file
-from harness.operations.settings import state_directory
 from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.replay import FinishedRun, compute_run_id
 from harness.util.files import MIB, read_bounded
 from harness.util.typed_json import Conversion, TypedJson
+lazy from harness.cli.output import print_message, write_atomically
+lazy from harness.cluster.spec import ClusterSpec, override_versions
+lazy from harness.gate.scripts import FAILED_CALL
+lazy from harness.operations.settings import state_directory
+lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.rehearsal.replay import FinishedRun, compute_run_id
+lazy from harness.runbooks.execution.exports.text import ExportedText
 
 RECORDS_FILE = "replays.json"
 FORMAT_VERSION = 1
@@ -202,8 +204,6 @@ def _read_runs(path: Path) -> dict[str, Any]:
 
 
 def _parse_record(path: Path, data: Any) -> ReplayRecord:
-    from harness.gate.scripts import FAILED_CALL
-    from harness.runbooks.execution.exports.text import ExportedText
 
     with parsing_file(str(path)):
         record: ReplayRecord = _JSON.decode(ReplayRecord, data)

@@ -5,24 +5,23 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 
-from harness.cli.commands.gate import EXIT_CODES
-from harness.cli.gate_output import save_failures
-from harness.cli.inputs.gate import GateInput, supervise_gate
-from harness.cli.options.budget import parse_duration
-from harness.cli.output import write
-from harness.cli.rehearsal_output import RehearseOptions
 from harness.errors import ExitCode
-from harness.gate.report.json_data import gate_data
-from harness.gate.report.text import format_gate_report
-from harness.gate.result import PASSED
-from harness.gate.scripts import Script
-from harness.gate.settings import GateSettings
-from harness.gate.subject import Subject
-from harness.rehearsal.campaign import ReplayArguments
-from harness.rehearsal.case import Case
-from harness.report import json_data
-from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
-from harness.runbooks.formats.source_file import read_bytes
+lazy from harness.cli.gate_output import save_failures
+lazy from harness.cli.inputs.gate import GateInput, supervise_gate
+lazy from harness.cli.options.budget import parse_duration
+lazy from harness.cli.output import write
+lazy from harness.cli.rehearsal_output import RehearseOptions
+lazy from harness.gate.report.json_data import gate_data
+lazy from harness.gate.report.text import format_gate_report
+lazy from harness.gate.result import EXIT_CODES, PASSED
+lazy from harness.gate.scripts import Script
+lazy from harness.gate.settings import GateSettings
+lazy from harness.gate.subject import Subject
+lazy from harness.rehearsal.campaign import ReplayArguments
+lazy from harness.rehearsal.case import Case
+lazy from harness.report import json_data
+lazy from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
+lazy from harness.runbooks.formats.source_file import read_bytes
 
 
 def rehearse_script(script: Script, case: Case, arguments: ReplayArguments, options: RehearseOptions) -> ExitCode:

@@ -19,10 +19,10 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from harness.cli.options.values import ClusterOptions
-from harness.cluster.installers import CONTEXT_OPTION
-from harness.cluster.preflight import Check
 from harness.util.quoting import quote_path, word
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cluster.installers import CONTEXT_OPTION
+lazy from harness.cluster.preflight import Check
 
 _CLUSTER_ARGUMENTS_KEY = "harness.same_cluster"
 """The key in click's ``Context.meta`` for the current command's :class:`ClusterArguments`."""

@@ -31,6 +31,7 @@ from harness.util.phrases import count_noun
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "nothing"
 """The verdicts. ``INCONCLUSIVE`` means that too little was tested, and is displayed as "inconclusive"."""
+EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 FAULT_FREE_STAGES = ("calm", "schedules")
 FAULT_STAGES = ("faults", "pairs")
 """The names of the groups of test cases (stages) that inject one fault and two faults per run."""

@@ -19,15 +19,13 @@ from harness.errors import BadInput
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.corpus import CorpusEntry
-from harness.rehearsal.depth import Depth
+from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.single_run import RunSummary
 
 T = TypeVar("T")
 MAX_SHARDS = 256
 """The largest number of shards. It is also the limit for a job matrix in GitHub Actions."""
-QUICK_RUNS = 60
-"""The quick list is the standard list with this limit on the runs."""
 _FAULT_NUMBERS = {name: number for number, name in enumerate(SELECTABLE_FAULTS)}
 
 
@@ -141,7 +139,7 @@ class GateSettings:
     @property
     def run_limit(self) -> int | None:
         """The limit on the runs that results from ``depth`` and ``runs``, or None if there is no limit."""
-        return min(self.runs or QUICK_RUNS, QUICK_RUNS) if self.depth is Depth.QUICK else self.runs
+        return min(self.runs or QUICK_GATE_RUNS, QUICK_GATE_RUNS) if self.depth is Depth.QUICK else self.runs
 
     @property
     def all_profiles(self) -> tuple[Versions, ...]:

@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+QUICK_GATE_RUNS = 60
+"""The gate's quick list is its standard list with this limit on the runs."""
+
 
 class Depth(StrEnum):
     """A level of coverage. The members are in ascending order, and each one includes the cases of those before it."""

@@ -20,11 +20,7 @@ CLEANUP_TIMEOUT = 10.0
 
 @contextmanager
 def block_signals() -> Iterator[None]:
-    """Block signals until the end of the ``with`` block. Child processes inherit the mask until they unblock them.
-
-    Use this for imports too. If a KeyboardInterrupt passes through code that was compiled from a string, as in
-    dataclasses, CPython 3.11 eventually exits with SIGINT even if the exception was handled.
-    """
+    """Block signals until the end of the ``with`` block. Child processes inherit the mask until they unblock them."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return

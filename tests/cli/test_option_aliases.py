@@ -8,7 +8,7 @@ import click
 import pytest
 
 from harness.cli.app import cli
-from harness.cli.options.run import RunOptions
+from harness.cli.options.run_values import RunOptions
 from harness.cli.suggestions import find_commands
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap

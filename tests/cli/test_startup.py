@@ -22,7 +22,7 @@ HEAVY = {
     "fake_kube",
     "multiprocessing",
     "harness.rehearsal.search",
-    "harness.gate",
+    "harness.gate.result",
 }
 """Packages that are slow to import, including their own imports."""
 
@@ -45,6 +45,14 @@ def test_version_and_help_import_no_subcommand(option: str) -> None:
     modules = imported_modules(option)
     assert not HEAVY & modules
     assert not {f"harness.cli.commands.{name}" for name in app.COMMANDS} & modules
+
+
+@pytest.mark.parametrize("name", sorted({*app.COMMANDS} - {"guide", "init", "rehearse"}))
+def test_help_of_command_imports_neither_procedures_nor_heavy_package(name: str) -> None:
+    """The other commands declare their options or classes with values from the procedures."""
+    modules = imported_modules(name, "--help")
+    assert f"harness.cli.commands.{name}" in modules
+    assert not {*HEAVY, "harness.procedures", "harness.runner"} & modules
 
 
 @pytest.mark.slow
@@ -75,6 +83,19 @@ def test_each_listed_command_exists(name: str) -> None:
     assert isinstance(command, click.Command)
     assert f"  {name} " in ovnswap("-h").stdout
     assert ovnswap(name, "-h").stdout.partition("\n")[0].split()[2] == name
+
+
+def test_every_lazy_import_resolves() -> None:
+    """A misspelled lazy import would otherwise fail only when its name is first used."""
+    script = (
+        "import importlib, pkgutil, harness.cli\n"
+        "names = [module.name for module in pkgutil.walk_packages(harness.cli.__path__, 'harness.cli.')]\n"
+        "for module in map(importlib.import_module, ['harness', *names]):\n"
+        "    for name in dir(module):\n"
+        "        getattr(module, name)\n"
+    )
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, cwd=ROOT, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_unknown_command_is_usage_error() -> None:

@@ -16,13 +16,13 @@ from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import verdict_line
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.gate.settings import QUICK_RUNS, CaseSelection, GateSettings
+from harness.gate.settings import CaseSelection, GateSettings
 from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
 from harness.gate.subject import built_in_subjects
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.depth import Depth
+from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import Halted
 from tests.support.gate import succeed
@@ -174,14 +174,14 @@ def test_default_is_standard_list_at_any_speed() -> None:
 
 
 def test_each_depth_includes_previous_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.gate.settings.QUICK_RUNS", 9)
+    monkeypatch.setattr("harness.gate.settings.QUICK_GATE_RUNS", 9)
     quick, standard, full = (list_cases(GateSettings(depth=depth))[0] for depth in Depth)
     assert set(quick) < set(standard) < set(full)
     assert (len(quick), len(full), len(set(full))) == (1 + 9, ALL_RUNS, ALL_RUNS)
 
 
 def test_runs_cannot_extend_quick_list() -> None:
-    assert [GateSettings(depth=Depth.QUICK, runs=runs).run_limit for runs in (5, 5000)] == [5, QUICK_RUNS]
+    assert [GateSettings(depth=Depth.QUICK, runs=runs).run_limit for runs in (5, 5000)] == [5, QUICK_GATE_RUNS]
 
 
 @pytest.mark.parametrize(("runs", "faults"), [(1, 1), (2, 1), (3, 2), (12, 8), (STANDARD_RUNS - 1, 2 * STEPS)])

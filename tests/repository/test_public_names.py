@@ -43,8 +43,9 @@ def test_create_cluster_accepts_schedule_as_positional_argument() -> None:
         assert cluster.tape is schedule
 
 
-def test_type_checking_imports_match_public_names() -> None:
+def test_lazy_imports_match_public_names() -> None:
     nodes = find_harness_imports((ROOT / "harness" / "__init__.py").read_text(encoding="utf-8"))
+    nodes = [node for node in nodes if node.is_lazy]
     declared = {alias.asname or alias.name: (node.module, alias.name) for node in nodes for alias in node.names}
     assert set(declared) == set(harness.__all__)
     for name, (module, attribute) in declared.items():

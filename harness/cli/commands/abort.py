@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import click
 
-from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.commands.resume import cluster_run_options
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import acceptance_options
 from harness.cli.options.procedure import continue_with_option
-from harness.cli.options.run import RunOptions
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import print_message
-from harness.operations.changes import abort_inactive_run, request_stop
+lazy from harness.cli.change_output import print_result, terminal_callbacks
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.options.run_values import RunOptions
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import print_message
+lazy from harness.operations.changes import abort_inactive_run, request_stop
 
 
 @click.command(cls=SectionCommand)

@@ -7,31 +7,32 @@ from functools import partial
 
 import click
 
-from harness.cli import change_output, suggestions
-from harness.cli.change_output import confirm_step, print_result, report_outcome, terminal_callbacks
-from harness.cli.inputs import kubeconfig, new_cluster, snapshot
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.lab_spec import build_lab_spec
 from harness.cli.node_stop import apply_stop
 from harness.cli.options.common import accept_option, combine_options, files_argument, run_options
-from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
-from harness.cli.options.values import ClusterOptions
+from harness.cli.options.run import allow_commands_option, control_options, run_output_options
 from harness.cli.options.verbs import FileGroup, adapt_lab_to_request, add_saved_plan_command, add_verbs
-from harness.cli.output import print_message
-from harness.cluster import DATABASES
-from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
-from harness.executor import Executor
-from harness.operations.backups.restore_checks import with_comparison
-from harness.operations.changes import apply_change
-from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
-from harness.operations.replan import replan
-from harness.operations.stop_control import RunControl
-from harness.operations.unattended import apply_unattended
-from harness.procedures.advice.search import build_plan_with_remedies
-from harness.procedures.plan import Plan
-from harness.procedures.request import PlanRequest
-from harness.report.status_text import check_lines
+lazy from harness.cli import change_output, suggestions
+lazy from harness.cli.change_output import confirm_step, print_result, report_outcome, terminal_callbacks
+lazy from harness.cli.inputs import kubeconfig, new_cluster, snapshot
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.lab_spec import build_lab_spec
+lazy from harness.cli.options.run_values import RunOptions
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import print_message
+lazy from harness.cluster import DATABASES
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.executor import Executor
+lazy from harness.operations.backups.restore_checks import with_comparison
+lazy from harness.operations.changes import apply_change
+lazy from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
+lazy from harness.operations.replan import replan
+lazy from harness.operations.stop_control import RunControl
+lazy from harness.operations.unattended import apply_unattended
+lazy from harness.procedures.advice.search import build_plan_with_remedies
+lazy from harness.procedures.plan import Plan
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.report.status_text import check_lines
 
 
 @click.group(cls=FileGroup, subcommand_metavar="VERB|PLAN.json [ARGS]...")

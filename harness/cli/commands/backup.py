@@ -8,14 +8,14 @@ from typing import Any
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs.kubeconfig import cluster_ref
 from harness.cli.options.common import DIRECTORY, cluster_options, output_options
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import check_writable, print_message, write_with_fallback
-from harness.operations.backups.create import BackupResult, back_up_cluster
-from harness.procedures.plan import API_VERSION
-from harness.report.json_data import dump
 from harness.util.phrases import count_noun
+lazy from harness.cli.inputs.kubeconfig import cluster_ref
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import check_writable, print_message, write_with_fallback
+lazy from harness.operations.backups.create import BackupResult, back_up_cluster
+lazy from harness.procedures.plan import API_VERSION
+lazy from harness.report.json_data import dump
 
 
 @click.command(cls=SectionCommand)

@@ -4,15 +4,9 @@ from __future__ import annotations
 
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
-from harness.cli.change_output import read_receipt
-from harness.cli.inputs import kubeconfig
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.snapshot import ClusterSnapshot, refusing_collected_state, source_lines, take_snapshot
-from harness.cli.inputs.stated_cluster import read_max_stall
 from harness.cli.node_stop import check_stop
 from harness.cli.options.common import (
     FILE,
@@ -24,35 +18,38 @@ from harness.cli.options.common import (
     source_options,
 )
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
-from harness.cli.output import check_writable, write
-from harness.cli.suggestions import add_cluster_arguments, suggest
-from harness.cluster import DATABASES, ClusterView
-from harness.cluster.database_copy import FileInspector
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
-from harness.operations import connection
-from harness.operations.apply import REQUIRED_ROLES
-from harness.operations.backups.restore_checks import with_comparison
-from harness.operations.capabilities import check_capabilities
-from harness.operations.inspection import inspect_cluster
-from harness.operations.replan import replan, require_rehearsal
-from harness.operations.verify.ports import preview_ports
-from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import pasted_input, storage
-from harness.procedures.notes import find_tool_to_suspend
-from harness.procedures.plan import Plan, Task
-from harness.procedures.planning.validation import SIMULATION
-from harness.procedures.request import PlanRequest
-from harness.rehearsal import receipt
 from harness.rehearsal.depth import Depth
-from harness.rehearsal.durations import estimate_durations
-from harness.report.status_text import format_checklist, go_conditions
-from harness.report.wording import LOWEST_TOLERANCE, format_lowest_tolerance
 from harness.util.durations import format_minutes
-
-if TYPE_CHECKING:
-    from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.cli.change_output import read_receipt
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.snapshot import ClusterSnapshot, refusing_collected_state, source_lines, take_snapshot
+lazy from harness.cli.inputs.stated_cluster import read_max_stall
+lazy from harness.cli.output import check_writable, write
+lazy from harness.cli.suggestions import add_cluster_arguments, suggest
+lazy from harness.cluster import DATABASES, ClusterView
+lazy from harness.cluster.database_copy import FileInspector
+lazy from harness.cluster.preflight import OK, REFUSED, WARN, Check
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.operations import connection
+lazy from harness.operations.apply import REQUIRED_ROLES
+lazy from harness.operations.backups.restore_checks import with_comparison
+lazy from harness.operations.capabilities import check_capabilities
+lazy from harness.operations.inspection import inspect_cluster
+lazy from harness.operations.replan import replan, require_rehearsal
+lazy from harness.operations.verify.ports import preview_ports
+lazy from harness.procedures.diagnosis.base import Files
+lazy from harness.procedures.diagnosis.conditions import pasted_input, storage
+lazy from harness.procedures.notes import find_tool_to_suspend
+lazy from harness.procedures.plan import Plan, Task
+lazy from harness.procedures.planning.validation import SIMULATION
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.rehearsal import receipt
+lazy from harness.rehearsal.durations import estimate_durations
+lazy from harness.report.status_text import format_checklist, go_conditions
+lazy from harness.report.wording import LOWEST_TOLERANCE, format_lowest_tolerance
 
 
 @click.group(cls=PlanGroup, subcommand_metavar="VERB|PLAN.json [ARGS]...")

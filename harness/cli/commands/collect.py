@@ -7,11 +7,11 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs.files import expand_directories
-from harness.cli.output import check_writable, write
 from harness.errors import BadInput
-from harness.pasted.collect import node_script, redact, script
 from harness.util.files import TextFiles, display_name
+lazy from harness.cli.inputs.files import expand_directories
+lazy from harness.cli.output import check_writable, write
+lazy from harness.pasted.collect import node_script, redact, script
 
 
 @click.command(cls=SectionCommand)

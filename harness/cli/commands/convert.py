@@ -7,10 +7,10 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.output import write
-from harness.operations.backups.files import convert_backup
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
+lazy from harness.cli.output import write
+lazy from harness.operations.backups.files import convert_backup
 
 
 @click.command(cls=SectionCommand)

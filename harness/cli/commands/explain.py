@@ -10,27 +10,27 @@ from dataclasses import MISSING, dataclass, fields, replace
 from functools import cache
 from importlib import resources
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.options.common import output_options
-from harness.cli.output import check_writable, write
 from harness.errors import BadInput
-from harness.manual import document_sections
-from harness.manual.topics import format_details, load_details, remove_links
-from harness.procedures.plan import API_VERSION
-from harness.procedures.rules.base import NotEnforced
-from harness.procedures.steps import Step
-from harness.procedures.steps.arguments import ARGUMENT_FORMS
-from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
-from harness.report import json_data
-from harness.report.layout import wrap_text
-
-if TYPE_CHECKING:
-    from harness.invariants import Invariant
-    from harness.procedures.rules.catalogue import SafetyRule
+lazy from harness.cli.output import check_writable, write
+lazy from harness.invariants import Grade, Invariant
+lazy from harness.manual import document_sections
+lazy from harness.manual.topics import format_details, load_details, remove_links
+lazy from harness.procedures.plan import API_VERSION
+lazy from harness.procedures.rules.base import NotEnforced
+lazy from harness.procedures.rules.catalogue import RULES, Route, SafetyRule
+lazy from harness.procedures.steps import Step
+lazy from harness.procedures.steps.arguments import ARGUMENT_FORMS
+lazy from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
+lazy from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
+lazy from harness.rehearsal.faults.initial import INITIAL_FAULTS
+lazy from harness.report import json_data
+lazy from harness.report.layout import wrap_text
+lazy from harness.runbooks.command_table import COMMAND_FORMS
 
 _LISTS = ("faults", "topics")
 """The arguments that select a list instead of one ID."""
@@ -94,7 +94,6 @@ def other_explanations() -> list[Explanation]:
     are loaded only when an ID is requested.
     """
     from harness.invariants import CATALOGUE
-    from harness.procedures.rules.catalogue import RULES
 
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
     rules = document_sections("lint-rules.md")
@@ -113,8 +112,6 @@ def other_explanations() -> list[Explanation]:
 
 def _list_faults() -> list[Explanation]:
     """Return the faults that a rehearsal can inject, followed by those that a lab can only start with."""
-    from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
-    from harness.rehearsal.faults.initial import INITIAL_FAULTS
 
     initial_only = [fault for name, fault in INITIAL_FAULTS.items() if name not in SELECTABLE_FAULTS]
     return [
@@ -132,7 +129,6 @@ def _explain_lint_rule(name: str, paragraphs: Mapping[str, str]) -> Explanation:
 
 
 def _explain_supported_commands() -> Explanation:
-    from harness.runbooks.command_table import COMMAND_FORMS
 
     summary = _short_explanation("supported-commands", "the commands that lint recognizes in a runbook or script")
     examples = "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```"])
@@ -140,7 +136,6 @@ def _explain_supported_commands() -> Explanation:
 
 
 def _explain_safety_rule(rule: SafetyRule) -> Explanation:
-    from harness.procedures.rules.catalogue import Route
 
     routes = []
     for route in Route:
@@ -153,7 +148,6 @@ def _explain_safety_rule(rule: SafetyRule) -> Explanation:
 
 
 def _explain_property(invariant: type[Invariant]) -> Explanation:
-    from harness.invariants import Grade
 
     outcomes = {Grade.SAFETY: "unsafe", Grade.ORDER: "stuck", Grade.RUN: "an invalid test"}
     details = f"A run that violates this property is {outcomes[invariant.grade]}."

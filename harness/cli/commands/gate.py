@@ -11,12 +11,7 @@ from pathlib import Path
 
 import click
 
-from harness.cli.directory_gate import gate_directory
-from harness.cli.gate_output import REPORT_FILES, write_reports
 from harness.cli.inputs import programs
-from harness.cli.inputs.files import is_existing_input
-from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects, supervise_gate
-from harness.cli.inputs.programs import read_file
 from harness.cli.options.budget import depth_option, start_timeout
 from harness.cli.options.common import (
     DIRECTORY,
@@ -28,45 +23,60 @@ from harness.cli.options.common import (
     output_options,
     shared_option,
 )
-from harness.cli.options.gate import GateOptions, OptionResolver, load_gate_config
 from harness.cli.options.stubs import load_stubs, stub_option
-from harness.cli.output import (
+from harness.errors import BadInput, ExitCode
+from harness.gate.baselines.read_files import APPROVALS_FILE
+from harness.project.find import CONFIG_FILE
+from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
+from harness.util.phrases import count_noun
+from harness.util.signals import stop_on_signals
+lazy from harness.cli.controller_gate import run_controller_gate
+lazy from harness.cli.directory_gate import gate_directory
+lazy from harness.cli.gate_output import REPORT_FILES, write_reports
+lazy from harness.cli.inputs.files import is_existing_input
+lazy from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects, supervise_gate
+lazy from harness.cli.inputs.programs import read_file
+lazy from harness.cli.options.gate import GateOptions, OptionResolver, load_gate_config
+lazy from harness.cli.output import (
     ProgressPrinter,
     check_writable,
     make_directory,
     print_message,
     write,
 )
-from harness.cli.protected_files import check_not_protected
-from harness.cluster.procedure_names import ProcedureName
-from harness.emulator.stubs import use_stubs
-from harness.errors import BadInput, ExitCode
-from harness.gate import corpus_stage
-from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
-from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.mutation import scoring
-from harness.gate.mutation.runs import MutantResult
-from harness.gate.report.github import format_annotations, format_job_summary, format_program_annotation
-from harness.gate.report.json_data import gate_data, overall_verdict
-from harness.gate.report.junit import format_junit
-from harness.gate.report.mutants import format_mutation_scores, mutants_data
-from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_gate_report
-from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult, overall_exit_code
-from harness.gate.settings import QUICK_RUNS, CaseSelection, GateSettings, PullRequest, Shard
-from harness.gate.subject import Subject, match_built_in_procedures
-from harness.operations.settings import state_directory
-from harness.pasted.collect import is_cluster_file
-from harness.project.find import CONFIG_FILE
-from harness.rehearsal.depth import Depth
-from harness.rehearsal.faults.catalogue import get_fault
-from harness.report import json_data
-from harness.runbooks import reader
-from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
-from harness.util.phrases import count_noun
-from harness.util.signals import stop_on_signals
-
-EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
+lazy from harness.cli.protected_files import check_not_protected
+lazy from harness.cluster.procedure_names import ProcedureName
+lazy from harness.emulator.stubs import use_stubs
+lazy from harness.gate import corpus_stage
+lazy from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
+lazy from harness.gate.controllers import campaign
+lazy from harness.gate.controllers.controller import Controller
+lazy from harness.gate.mutation import scoring, scripts
+lazy from harness.gate.mutation.runs import MutantResult
+lazy from harness.gate.report.github import format_annotations, format_job_summary, format_program_annotation
+lazy from harness.gate.report.json_data import gate_data, overall_verdict
+lazy from harness.gate.report.junit import format_junit
+lazy from harness.gate.report.mutants import format_mutation_scores, mutants_data
+lazy from harness.gate.report.page import gate_page
+lazy from harness.gate.report.text import format_gate_report
+lazy from harness.gate.result import (
+    EXIT_CODES,
+    INCONCLUSIVE,
+    PASSED,
+    ControllerReport,
+    GateResult,
+    overall_exit_code,
+)
+lazy from harness.gate.settings import CaseSelection, GateSettings, PullRequest, Shard
+lazy from harness.gate.subject import Subject, match_built_in_procedures
+lazy from harness.operations.settings import state_directory
+lazy from harness.pasted.collect import is_cluster_file
+lazy from harness.pasted.facts import gather_facts
+lazy from harness.pasted.transcript import Text
+lazy from harness.rehearsal.faults.catalogue import get_fault
+lazy from harness.report import json_data
+lazy from harness.runbooks import reader
+lazy from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
 
 _SELECTION_OPTIONS = ("faults", "shard", "dask")
 
@@ -127,8 +137,8 @@ _SELECTION_OPTIONS = ("faults", "shard", "dask")
 )
 @depth_option(
     Depth.STANDARD,
-    f"The fixed list of cases to run. standard injects each fault type at each step, quick is {QUICK_RUNS} runs of "
-    "that list, and full runs every case.",
+    f"The fixed list of cases to run. standard injects each fault type at each step, quick is {QUICK_GATE_RUNS} runs "
+    "of that list, and full runs every case.",
 )
 @click.option(
     "--runs",
@@ -344,9 +354,6 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     make_directory(gate_options.report, REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
-    from harness.cli.controller_gate import run_controller_gate
-    from harness.gate.controllers import campaign
-    from harness.gate.controllers.controller import Controller
 
     manifests = gate_options.manifests and gate_options.manifests.absolute()
     controller = Controller(command, Path.cwd(), manifests, gate_options.max_stall)
@@ -389,8 +396,6 @@ def _is_cluster_input(name: str, *, first: bool) -> bool:
         return True
     if first or is_saved_plan(content) or is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
-    from harness.pasted.facts import gather_facts
-    from harness.pasted.transcript import Text
 
     try:
         gather_facts([Text(name, content.decode(errors="replace"))])
@@ -467,8 +472,6 @@ def _score_mutants(
 
     print_message(f"testing mutants of {subject.label}")
     if subject.procedure == ProcedureName.SCRIPT:
-        from harness.gate.mutation import scripts
-
         return scripts.score_script_mutants(
             subject, replace(settings, should_stop=stopped), report_progress, print_message
         )

@@ -11,44 +11,46 @@ from pathlib import Path
 
 import click
 
-from harness.cli.change_output import terminal_callbacks
-from harness.cli.inputs import kubeconfig, snapshot
-from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options.common import accept_option, combine_options, files_argument, source_options
-from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
+from harness.cli.options.run import allow_commands_option, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
-from harness.cli.output import print_message
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, nb_leader, northd, rollout_order
-from harness.cluster.client_port_probes import PortProbe
-from harness.cluster.client_ports import (
+from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
+from harness.util.quoting import clean, word
+lazy from harness.cli.change_output import terminal_callbacks
+lazy from harness.cli.inputs import kubeconfig, snapshot
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.options.run_values import RunOptions
+lazy from harness.cli.output import print_message
+lazy from harness.cluster.client_port_probes import PortProbe
+lazy from harness.cluster.client_ports import (
     MANUAL_CHECK,
     describe_unchecked_ports,
     find_port_problems,
     ignore_departing_member,
 )
-from harness.cluster.database_copy import reason_to_keep_files
-from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
-from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
-from harness.cluster.transfer_risk import can_end_stall, can_transfer_stop_leader
-from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
-from harness.export.commands import build_step_commands, find_step_location
-from harness.export.guarded_commands import check_leader_files, move_leader_off
-from harness.export.rollback import Rollback, find_rollbacks, format_standalone
-from harness.operations import apply
-from harness.operations.apply import check_release
-from harness.operations.custom.local_commands import allow_commands
-from harness.operations.custom.own_steps import StepRecorder, with_pending_steps
-from harness.operations.custom.start_checks import add_start_checks
-from harness.operations.execution import create_run_record
-from harness.operations.run_progress import add_initial_progress
-from harness.procedures.advice.search import build_plan_with_remedies
-from harness.procedures.custom.own_steps import PendingSteps
-from harness.procedures.plan import NoteTiming, Plan, select_tasks
-from harness.procedures.request import PlanRequest
-from harness.procedures.rules.catalogue import LOCK_FREE
-from harness.procedures.rules.client_ports import probe_members
-from harness.procedures.rules.printed import RuleCheck
-from harness.procedures.steps import (
+lazy from harness.cluster.database_copy import reason_to_keep_files
+lazy from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
+lazy from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
+lazy from harness.cluster.transfer_risk import can_end_stall, can_transfer_stop_leader
+lazy from harness.export.commands import build_step_commands, find_step_location
+lazy from harness.export.guarded_commands import check_leader_files, move_leader_off
+lazy from harness.export.rollback import Rollback, find_rollbacks, format_standalone
+lazy from harness.operations import apply
+lazy from harness.operations.apply import check_release
+lazy from harness.operations.custom.local_commands import allow_commands
+lazy from harness.operations.custom.own_steps import StepRecorder, with_pending_steps
+lazy from harness.operations.custom.start_checks import add_start_checks
+lazy from harness.operations.execution import create_run_record
+lazy from harness.operations.run_progress import add_initial_progress
+lazy from harness.procedures.advice.search import build_plan_with_remedies
+lazy from harness.procedures.custom.own_steps import PendingSteps
+lazy from harness.procedures.plan import NoteTiming, Plan, select_tasks
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.procedures.rules.catalogue import LOCK_FREE
+lazy from harness.procedures.rules.client_ports import probe_members
+lazy from harness.procedures.rules.printed import RuleCheck
+lazy from harness.procedures.steps import (
     AwaitInOrder,
     AwaitVoter,
     ClearFiles,
@@ -60,15 +62,14 @@ from harness.procedures.steps import (
     SetAside,
     Step,
 )
-from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
-from harness.procedures.steps.transfer import can_transfer
-from harness.report.plan_text import list_phases
-from harness.report.run_outcome import format_port_lines
-from harness.report.status_text import check_lines
-from harness.report.wording import TOLERANCE, format_tolerance, short_subject
-from harness.runner import Progress, Runner
-from harness.runner.runner import procedure_option
-from harness.util.quoting import clean, word
+lazy from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
+lazy from harness.procedures.steps.transfer import can_transfer
+lazy from harness.report.plan_text import list_phases
+lazy from harness.report.run_outcome import format_port_lines
+lazy from harness.report.status_text import check_lines
+lazy from harness.report.wording import TOLERANCE, format_tolerance, short_subject
+lazy from harness.runner import Progress, Runner
+lazy from harness.runner.runner import procedure_option
 
 ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
 

@@ -9,23 +9,23 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import FILE, cluster_options, output_options
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import check_writable, print_message, write
-from harness.cli.protected_files import check_different_files
-from harness.cluster.run_record import NO_EFFECT, RunRecord, group_changes
 from harness.errors import BadInput, parsing_file
-from harness.operations.history import read_current_runs
-from harness.operations.journals import last_record, read_events
-from harness.operations.settings import state_directory
-from harness.procedures.plan import API_VERSION
-from harness.report import json_data
-from harness.report.layout import wrap_text
-from harness.report.page import render
-from harness.report.run_history import is_lab_run, past_run_lines, past_run_page
-from harness.runner.journal import read
 from harness.util.quoting import clean
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import check_writable, print_message, write
+lazy from harness.cli.protected_files import check_different_files
+lazy from harness.cluster.run_record import NO_EFFECT, RunRecord, group_changes
+lazy from harness.operations.history import read_current_runs
+lazy from harness.operations.journals import last_record, read_events
+lazy from harness.operations.settings import state_directory
+lazy from harness.procedures.plan import API_VERSION
+lazy from harness.report import json_data
+lazy from harness.report.layout import wrap_text
+lazy from harness.report.page import render
+lazy from harness.report.run_history import is_lab_run, past_run_lines, past_run_page
+lazy from harness.runner.journal import read
 
 MAX_LISTED_RUNS = 20
 """The maximum number of runs to list. The most recent run is listed last."""

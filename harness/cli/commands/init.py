@@ -11,11 +11,11 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.output import print_message, write
 from harness.errors import BadInput
 from harness.project.config import MAX_MEMBERS, format_config
 from harness.project.find import CONFIG_FILE
 from harness.util.shipped import shipped_path
+lazy from harness.cli.output import print_message, write
 
 EXAMPLE_SCENARIOS = ("test_replace.py", "test_replace_property.py", "test_remove_property.py")
 WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"

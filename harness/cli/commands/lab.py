@@ -13,23 +13,38 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import click
 from click.core import ParameterSource
+lazy from rich.live import Live
+lazy from rich.text import Text
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs.files import is_existing_input
 from harness.cli.options.common import FILE, PATH, lab_options
-from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
-from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, ExitCode
-from harness.executor import LabExecutor
-from harness.report.layout import wrap_text
 from harness.util import extras
 from harness.util.files import TextFiles
 from harness.util.quoting import clean
-from harness.util.signals import block_signals, handle_signals
+from harness.util.signals import handle_signals
+lazy from harness.cli.inputs import new_cluster
+lazy from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
+lazy from harness.cli.inputs.files import is_existing_input
+lazy from harness.cli.inputs.lab_spec import build_lab_spec
+lazy from harness.cli.options.run_values import reconstruct_command
+lazy from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
+lazy from harness.cluster.faults import FaultKind
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.emulator import machine_events, practice, practice_report, running_labs, workspace
+lazy from harness.emulator.nodes import backends
+lazy from harness.emulator.protocols import LabCluster
+lazy from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
+lazy from harness.emulator.workspace import create_marker, terminate_descendants
+lazy from harness.executor import LabExecutor
+lazy from harness.report.layout import wrap_text
+lazy from harness.report.page import render
+lazy from harness.report.rehearsal.lab import UNCOPIED_LABEL, describe_uncopied
+lazy from harness.report.wording import INCONCLUSIVE_OUTCOME
 
 COMMAND = "harness.lab.command"
 """The key in click's ``Context.meta`` for the command after ``--``."""
@@ -40,9 +55,6 @@ POLL_INTERVAL = 1.0
 EXIT_GRACE_PERIOD = 2.0
 """The seconds to wait for the user's command to exit after each signal, before sending a stronger one."""
 
-if TYPE_CHECKING:
-    from harness.cli.inputs.cluster_source import ClusterSource
-    from harness.cluster.spec import ClusterSpec
 
 BACKENDS = ("sim", "ovsdb")
 """The backends that ``ovnswap lab`` supports. Both use a simulated Kubernetes."""
@@ -131,10 +143,6 @@ def lab(
     """
     if context.invoked_subcommand is not None:
         return
-    with block_signals():
-        from harness.cli.inputs import new_cluster
-        from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
-        from harness.cli.inputs.lab_spec import build_lab_spec
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
         raise BadInput(
@@ -175,8 +183,6 @@ def lab(
 @click.option("--watch", is_flag=True, help="Refresh continuously until you press Ctrl-C.")
 def status(watch: bool) -> None:
     """Show the running lab's members, fault tolerance and client writes."""
-    with block_signals():
-        from harness.emulator import running_labs
     folder = running_labs.find_running_lab(os.environ)
 
     def fetch_status() -> list[str]:
@@ -189,9 +195,6 @@ def status(watch: bool) -> None:
     # if the terminal is too small. Otherwise, print the status whenever the other lines change.
     console = progress_console()
     if can_redraw(console):
-        from rich.live import Live
-        from rich.text import Text
-
         with Live(console=console, auto_refresh=False, screen=True) as live:
             while True:
                 *shown, client = (Text(line).wrap(console, console.width) for line in fetch_status())
@@ -218,8 +221,6 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
     network faults. `clear` ends the slow-start, readiness, full-disk, slow-disk and lost-sync faults of the given
     nodes.
     """
-    with block_signals():
-        from harness.emulator import running_labs
     request = {"fault": FaultKind.MEND.value if kind == "clear" else kind, "nodes": nodes}
     changed = running_labs.send_request(running_labs.find_running_lab(os.environ), "fault", request)["changed"]
     print_message(
@@ -239,8 +240,6 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
     Examples are a rolling replacement of the control plane, or a machine that fails and whose Node is deleted. The
     event runs in the background, in cluster time. Without NAME, this lists the available events.
     """
-    with block_signals():
-        from harness.emulator import machine_events, running_labs
     path = file or machine_events.BUILTIN_EVENTS
     text = TextFiles().read(str(path), "--from")
     events = machine_events.parse_events(text, path.name)
@@ -262,7 +261,6 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
 
 def _build_replay_command(context: click.Context, source: ClusterSource, spec: ClusterSpec) -> list[str]:
     """Return a command that creates the same lab, even if the defaults or ovnswap.toml change."""
-    from harness.cli.options.run import reconstruct_command
 
     command = shlex.split(reconstruct_command(context))
     if source.stated_file:
@@ -286,14 +284,6 @@ def _run_practice_session(
 
     Return the command's exit code and the one that --exit-code selects for the cluster's final state.
     """
-    with block_signals():
-        from harness.emulator import practice, practice_report, workspace
-        from harness.emulator.nodes import backends
-        from harness.emulator.protocols import LabCluster
-        from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
-        from harness.report.page import render
-        from harness.report.rehearsal.lab import UNCOPIED_LABEL, describe_uncopied
-        from harness.report.wording import INCONCLUSIVE_OUTCOME
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     backends.prepare(lab)
     with closing(ApiServer(lab, speed)) as server, workspace.state_directory(server) as folder:
@@ -369,8 +359,6 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
     Terminate all of its descendants before returning. Once the lab's programs are removed, a surviving script would
     find the real ssh in its PATH.
     """
-    with block_signals():
-        from harness.emulator.workspace import create_marker, terminate_descendants
     marker = create_marker()
     running: subprocess.Popen[bytes] | None = None
     with handle_signals(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.

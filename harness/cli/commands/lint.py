@@ -10,39 +10,43 @@ import click
 
 from harness import executors
 from harness.cli.inputs import programs
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import reject_cluster_file
-from harness.cli.inputs.new_cluster import open_lab
-from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
-from harness.cli.inputs.runbooks import lab_for_runbook
-from harness.cli.inputs.stated_cluster import read_procedure_settings
 from harness.cli.options.common import files_argument, output_options, source_options
 from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup, is_option_set
-from harness.cli.output import check_writable, print_message, write
-from harness.cluster import ClusterView
-from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
-from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
-from harness.gate.lint_findings import (
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.files import reject_cluster_file
+lazy from harness.cli.inputs.lab_spec import build_lab_spec
+lazy from harness.cli.inputs.new_cluster import open_lab
+lazy from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
+lazy from harness.cli.inputs.runbooks import lab_for_runbook
+lazy from harness.cli.inputs.snapshot import print_assumptions, take_snapshot
+lazy from harness.cli.inputs.stated_cluster import read_procedure_settings
+lazy from harness.cli.output import check_writable, print_message, write
+lazy from harness.cluster import ClusterView
+lazy from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.gate.branches import check_branches
+lazy from harness.gate.lint_findings import (
     PREDICTING_RULES,
     downgrade_predictions,
     drop_executed_lines,
     explain_not_simulated,
     lint_exit_code,
 )
-from harness.gate.subject import Subject, plan_to_runbook, translate_plan
-from harness.procedures.plan import is_python_procedure
-from harness.project.config import Statement
-from harness.project.stated_cluster import with_member_down
-from harness.report import json_data
-from harness.runbooks import reader
-from harness.runbooks.formats import exported_plans, source_file
-from harness.runbooks.lint import ERROR, LintFinding, report
-from harness.runbooks.lint import lint as runbook_lint
-from harness.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
-from harness.runbooks.runbook import ReadFailure, Runbook, RunbookProblem
+lazy from harness.gate.script_lint import lint_by_running
+lazy from harness.gate.subject import Subject, plan_to_runbook, translate_plan
+lazy from harness.procedures.plan import is_python_procedure
+lazy from harness.project.config import Statement
+lazy from harness.project.stated_cluster import with_member_down
+lazy from harness.report import json_data
+lazy from harness.runbooks import reader
+lazy from harness.runbooks.formats import exported_plans, source_file
+lazy from harness.runbooks.lint import ERROR, LintFinding, report
+lazy from harness.runbooks.lint import lint as runbook_lint
+lazy from harness.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
+lazy from harness.runbooks.runbook import ReadFailure, Runbook, RunbookProblem
 
 
 def _read_procedures(
@@ -190,9 +194,6 @@ def _read_or_run(
         and (source.files or source.backend == "sim")
         and (primary or not programs.find_placeholder(content, file))
     ):
-        from harness.cli.inputs.lab_spec import build_lab_spec
-        from harness.gate.script_lint import lint_by_running
-
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
         try:
             base = build_lab_spec(context, source, is_input_described=True)
@@ -214,8 +215,6 @@ def _read_or_run(
     if parse_error is not None:
         raise parse_error
     if is_program and all(finding.level != ERROR for finding in findings):
-        from harness.gate.branches import check_branches  # Imported lazily because it loads the lab.
-
         findings += check_branches(Path(file), content, arguments, (), None).findings
     return procedures, findings, []
 
@@ -280,9 +279,6 @@ def _bind_procedures(
         )
         bound.append((next(procedure for procedure in procedures if procedure.line == target.line), view))
     if not inferred:
-        # Imported lazily because the parsers are slow to load.
-        from harness.cli.inputs.snapshot import print_assumptions, take_snapshot
-
         print_assumptions(cluster := take_snapshot(source))
         if verb is None:
             check_single_procedure(content, file, cluster.view.label[0])

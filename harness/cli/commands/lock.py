@@ -5,11 +5,12 @@ from __future__ import annotations
 import click
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import combine_options, kubeconfig_options, namespace_option
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import print_message, write
-from harness.operations import connection
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import print_message, write
+lazy from harness.executors.kube import lease
+lazy from harness.operations import connection
 
 
 @click.group(cls=SectionGroup)
@@ -42,7 +43,5 @@ def release(run_id: str, **values: object) -> None:
     If the run is still alive, its next change to the cluster is refused.
     """
     with kubeconfig.open_cluster(ClusterOptions.from_params(values)) as executor:
-        from harness.executors.kube import lease
-
         holder = lease.release(executor.api, executor.installation.namespace, run_id)
     print_message(f"released the lock held by {holder.describe()}")

@@ -8,17 +8,6 @@ from pathlib import Path
 
 import click
 
-from harness.cli import suggestions
-from harness.cli.inputs import kubeconfig
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.snapshot import (
-    ClusterSnapshot,
-    print_assumptions,
-    refusing_collected_state,
-    source_lines,
-    take_snapshot,
-)
-from harness.cli.inputs.stated_cluster import read_default_releases, read_max_stall
 from harness.cli.options.common import (
     accept_option,
     combine_options,
@@ -29,29 +18,46 @@ from harness.cli.options.common import (
     source_options,
 )
 from harness.cli.options.verbs import VerbGroup, add_verbs
-from harness.cli.output import AS_YAML, check_writable, print_message, show, write
-from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
-from harness.cluster import ClusterView, Fact, Versions
-from harness.cluster.backups.backup_file import FORMAT_SUFFIXES, detect_compression
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.running_releases import select_lab_versions
-from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode
-from harness.export import plan_json
-from harness.export.cluster_identity import ClusterIdentity
-from harness.export.commands import step_command_lines
-from harness.operations.custom.start_checks import add_start_checks
-from harness.procedures.advice.search import build_plan_with_remedies
-from harness.procedures.plan import ClusterFingerprint, Plan
-from harness.procedures.planning.lookup import LookupFailure
-from harness.procedures.request import PlanRequest
-from harness.procedures.steps import CompareBackup, RestoreBackup
-from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
-from harness.report import json_data
-from harness.report.layout import wrap_if_prose
-from harness.report.plan_changes import list_changes
-from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.util.quoting import quote_path
+lazy from harness.cli import suggestions
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.snapshot import (
+    ClusterSnapshot,
+    print_assumptions,
+    refusing_collected_state,
+    source_lines,
+    take_snapshot,
+)
+lazy from harness.cli.inputs.stated_cluster import read_default_releases, read_max_stall
+lazy from harness.cli.output import AS_YAML, check_writable, print_message, show, write
+lazy from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
+lazy from harness.cluster import ClusterView, Fact, Versions
+lazy from harness.cluster.backups.backup_file import FORMAT_SUFFIXES, detect_compression
+lazy from harness.cluster.procedure_names import PlanVerb, ProcedureName
+lazy from harness.cluster.running_releases import select_lab_versions
+lazy from harness.cluster.spec import TODAY
+lazy from harness.export import plan_json
+lazy from harness.export.cluster_identity import ClusterIdentity
+lazy from harness.export.commands import step_command_lines
+lazy from harness.export.markdown import render_runbook
+lazy from harness.export.script import render_script
+lazy from harness.operations.apply import check_release
+lazy from harness.operations.backups.restore_checks import with_comparison
+lazy from harness.operations.custom.start_checks import add_start_checks
+lazy from harness.operations.verify.ports import add_port_preview
+lazy from harness.procedures.advice.search import build_plan_with_remedies
+lazy from harness.procedures.plan import ClusterFingerprint, Plan
+lazy from harness.procedures.planning.lookup import LookupFailure
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.procedures.steps import CompareBackup, RestoreBackup
+lazy from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
+lazy from harness.report import json_data
+lazy from harness.report.layout import wrap_if_prose
+lazy from harness.report.plan_changes import list_changes
+lazy from harness.report.plan_text import StyledLine, plan_lines, summary_lines
+lazy from harness.runbooks.execution.exports import stalls
 
 FORMATS = ("table", "json", "sh", "md")
 
@@ -115,8 +121,6 @@ def _plan(
         uid = (source.is_cluster and source.options.allow_cluster) or ""
         new_plan = replace(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
     if source.is_cluster:
-        from harness.operations.apply import check_release
-
         check_release(new_plan, snapshot.view)
     route = "md" if commands and form == FORMATS[0] else form  # A runbook has the same commands.
     times = UNKNOWN_DURATIONS if form == "json" and path is None else _estimate_route(new_plan, snapshot.view, route)
@@ -155,9 +159,6 @@ def _select_recorded_releases(context: click.Context, view: ClusterView) -> Vers
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
         if source.is_cluster and request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            from harness.operations.backups.restore_checks import with_comparison
-            from harness.operations.verify.ports import add_port_preview
-
             with kubeconfig.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)
                 new_plan = build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
@@ -182,12 +183,8 @@ def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Du
     times = estimate_durations(new_plan, view)
     if output_format not in ("sh", "md") or not times.longest_stalls:
         return times
-    from harness.export.markdown import render_runbook
-    from harness.export.script import render_script
-    from harness.runbooks.execution.exports.stalls import with_export_stalls
-
     render = render_script if output_format == "sh" else render_runbook
-    return with_export_stalls(times, render(new_plan, new_plan.forecast(view), view), new_plan, view)
+    return stalls.with_export_stalls(times, render(new_plan, new_plan.forecast(view), view), new_plan, view)
 
 
 def _export(
@@ -204,11 +201,8 @@ def _export(
             }
         )
     if output_format == "sh":
-        from harness.export.script import render_script
-
         first, rest = render_script(new_plan, rows, snapshot.view, times, lab).split("\n", 1)
         return "\n".join([first, *(f"# {line}" for line in example_notice), rest])
-    from harness.export.markdown import render_runbook
 
     markdown = render_runbook(new_plan, rows, snapshot.view, lab, times.longest_stalls)
     return (

@@ -7,22 +7,13 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
 
 from harness import executors, tape
-from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import plan_as_json, reject_cluster_file
-from harness.cli.inputs.lab_spec import build_lab_from_source
-from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
-from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
-from harness.cli.inputs.stated_cluster import list_stated_options, read_procedure_settings
-from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.budget import depth_option, parse_duration, start_timeout
 from harness.cli.options.common import (
     DIRECTORY,
@@ -35,51 +26,60 @@ from harness.cli.options.common import (
     output_options,
     run_options,
 )
-from harness.cli.options.run import reconstruct_command
 from harness.cli.options.stubs import select_stubs, stub_option
-from harness.cli.options.values import is_option_set
 from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_request, add_verbs
-from harness.cli.output import check_writable, print_message, write
-from harness.cli.rehearsal_output import RehearseOptions, live_events
-from harness.cluster import Versions
-from harness.cluster.problems import WRITE_STALL
-from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.events import IMPACT_EVENTS
-from harness.cluster.spec import ClusterSpec
-from harness.emulator.stubs import describe_stubs, get_stubs
 from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout, parsing_file
-from harness.procedures.plan import API_VERSION, Plan, load
-from harness.procedures.request import PlanRequest, build_plan
-from harness.project.config import Statement
-from harness.project.find import CONFIG_FILE
-from harness.rehearsal import receipt, single_run
-from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
-from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.control_run import Controls
 from harness.rehearsal.depth import Depth
-from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
-from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.ovs_bugs import explain_ovs_bug
-from harness.rehearsal.rebind import translate_to_backend
-from harness.rehearsal.replay import replay_case
 from harness.rehearsal.search import fault_plans
-from harness.rehearsal.verdict import Verdict
-from harness.rehearsal.worker_pool import never
-from harness.report import json_data
-from harness.report.rehearsal.json_data import summary_data
-from harness.report.rehearsal.lab import LabOrigin, format_releases, serialize_releases, serialize_uncopied
-from harness.report.rehearsal.stalls import format_run_stalls
-from harness.report.rehearsal.text import event_log_lines, explanation_lines, format_event, replay_command
-from harness.report.switch_text import format_run_restarts
-from harness.runbooks.formats import source_file
-from harness.runbooks.formats.exported_plans import is_export
 from harness.util.files import TextFiles
-from harness.util.signals import block_signals
-
-if TYPE_CHECKING:
-    from harness.cli.inputs.runbooks import SelectedRunbook
-    from harness.gate.scripts import Script
+lazy from harness.cli import export_rehearsal, kind_rehearsal, rehearsal_output
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.files import plan_as_json, reject_cluster_file
+lazy from harness.cli.inputs.lab_spec import build_lab_from_source
+lazy from harness.cli.inputs.new_cluster import copy_to_lab
+lazy from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
+lazy from harness.cli.inputs.runbooks import SelectedRunbook, select_procedure_and_lab
+lazy from harness.cli.inputs.scripts import choose_script
+lazy from harness.cli.inputs.stated_cluster import list_stated_options, read_procedure_settings
+lazy from harness.cli.interrupts import START_TIME_KEY
+lazy from harness.cli.options.run_values import reconstruct_command
+lazy from harness.cli.options.values import is_option_set
+lazy from harness.cli.output import check_writable, print_message, write
+lazy from harness.cli.rehearsal_output import RehearseOptions, live_events
+lazy from harness.cli.script_rehearsal import rehearse_script
+lazy from harness.cluster import Versions
+lazy from harness.cluster.problems import WRITE_STALL
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.cluster.runs.events import IMPACT_EVENTS
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.emulator.stubs import describe_stubs, get_stubs
+lazy from harness.executors.ovsdb.requirements import ovs_release
+lazy from harness.gate.report import script_run
+lazy from harness.gate.scripts import Script
+lazy from harness.procedures.plan import API_VERSION, Plan, load
+lazy from harness.procedures.request import PlanRequest, build_plan
+lazy from harness.project.config import Statement
+lazy from harness.project.find import CONFIG_FILE
+lazy from harness.rehearsal import receipt, single_run
+lazy from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
+lazy from harness.rehearsal.case import Case, PlannedFault
+lazy from harness.rehearsal.control_run import Controls
+lazy from harness.rehearsal.faults import catalogue
+lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.rehearsal.ovs_bugs import explain_ovs_bug
+lazy from harness.rehearsal.rebind import translate_to_backend
+lazy from harness.rehearsal.replay import replay_case
+lazy from harness.rehearsal.verdict import Verdict
+lazy from harness.rehearsal.worker_pool import never
+lazy from harness.report import json_data
+lazy from harness.report.rehearsal.json_data import summary_data
+lazy from harness.report.rehearsal.lab import LabOrigin, format_releases, serialize_releases, serialize_uncopied
+lazy from harness.report.rehearsal.stalls import format_run_stalls
+lazy from harness.report.rehearsal.text import event_log_lines, explanation_lines, format_event, replay_command
+lazy from harness.report.switch_text import format_run_restarts
+lazy from harness.runbooks.formats import source_file
+lazy from harness.runbooks.formats.exported_plans import is_export
 
 
 class _RehearseGroup(FileGroup):
@@ -262,7 +262,6 @@ def saved(
     if plan is not None and not node:
         _rehearse(context, request_for_plan(plan), plan=plan, file=file)
         return
-    from harness.cli.inputs.runbooks import SelectedRunbook
 
     _rehearse(context, None, runbook=SelectedRunbook(text.encode(), name, node, verb or "", plan=plan), file=file)
 
@@ -320,8 +319,6 @@ def _rehearse(
     spec, is_inferred = adapt_lab_to_request(change, lab.spec), None
     skipped_commands: list[str] = []
     if runbook is not None:
-        from harness.cli.inputs.runbooks import select_procedure_and_lab
-
         runbook = replace(runbook, on_skipped_command=skipped_commands.append)
         change, spec, is_inferred = select_procedure_and_lab(
             context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
@@ -339,8 +336,6 @@ def _rehearse(
         max_stall=settings.max_stall,
     )
     if runbook is not None:
-        from harness.cli import export_rehearsal
-
         case = export_rehearsal.add_export(case, runbook, source.backend)
     selection = (runbook.node, runbook.verb) if runbook else ("", "")
     replay_arguments = ReplayArguments(
@@ -393,8 +388,6 @@ def _rehearse(
     )
     try:
         if source.backend == "kind":
-            with block_signals():
-                from harness.cli import kind_rehearsal
             request = replace(request, case=replace(case, planned_faults=planned_faults))
             context.exit(kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
         context.exit(
@@ -409,15 +402,13 @@ def _load_backend(backend: str, *, keeps_cluster: bool) -> None:
     if keeps_cluster and backend != "kind":
         raise BadInput("--keep-cluster requires --backend kind", todo="remove the option")
     if backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
-        with block_signals():
-            executors.import_backend(backend)
+        executors.import_backend(backend)
 
 
 def _with_installed_ovs(spec: ClusterSpec, backend: str) -> ClusterSpec:
     """Return ``spec`` with the OVS release that real servers run here, so that no report names another one."""
     if backend != "ovsdb":
         return spec
-    from harness.executors.ovsdb.requirements import ovs_release
 
     executors.require("ovsdb")
     return replace(spec, versions=replace(spec.versions, ovs=ovs_release() or spec.versions.ovs))
@@ -427,9 +418,7 @@ def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOri
     """Run the full rehearsal. An export whose text cannot be executed does not pass, even if its steps do."""
     if request.case.export is None:
         return rehearsal_output.run(request, options, origin)
-    from harness.cli.export_rehearsal import check_export
-
-    case = check_export(request.case)
+    case = export_rehearsal.check_export(request.case)
     omission = "" if case.export else "the lab cannot execute the export"
     code = rehearsal_output.run(replace(request, case=case, omission=omission), options, origin)
     return ExitCode.INCONCLUSIVE if code is ExitCode.OK and case.export is None else code
@@ -484,9 +473,6 @@ def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: 
     source = _lab_source(context, options, None, source_file.read_bytes(Path(file)))
     if source.backend != "sim":
         raise BadInput("--as-is supports only the simulator", todo="remove --backend")
-    with block_signals():
-        from harness.cli.inputs.scripts import choose_script
-        from harness.cli.script_rehearsal import rehearse_script
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     lab = build_lab_from_source(context, source)
     script, case = choose_script(context, Path(file), lab.spec, settings, verb=verb or "", node=node)
@@ -522,9 +508,7 @@ def run_script(
     script: Script, case: Case, replay_arguments: ReplayArguments, *, form: str, path: Path | None
 ) -> tuple[single_run.RunSummary, ExitCode]:
     """Run ``case`` with ``script``, and print its event log."""
-    with block_signals():
-        from harness.gate.report.script_run import run_script_once
-    text, summary, code = run_script_once(script, case, replay_arguments, form)
+    text, summary, code = script_run.run_script_once(script, case, replay_arguments, form)
     write(text, path)
     if code is ExitCode.FAILED:
         _report_ovs_bug(explain_ovs_bug(summary, lambda other: script.run(other, never).summary(other)))
@@ -613,8 +597,6 @@ def run_once(
             if case.export is None:
                 summary = replay_case(translate_to_backend(case, backend), backend, recorder)
             else:
-                from harness.cli import export_rehearsal
-
                 summary = export_rehearsal.run_once(case)
     except WaitTimeout as timeout:
         raise OvnswapError(

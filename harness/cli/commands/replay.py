@@ -8,18 +8,18 @@ from pathlib import Path
 import click
 
 from harness import __version__
-from harness.cli.commands.rehearse import exit_unless_passed, report_releases, run_once, run_script
 from harness.cli.help_text import SectionCommand
 from harness.cli.options.common import PATH, output_options
-from harness.cli.options.stubs import select_stubs
-from harness.cli.output import check_writable, print_message
-from harness.cli.replay_records import ReplayRecord, digest_code, find_record
-from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
-from harness.gate.scripts import Script
-from harness.procedures.custom.python_procedure import PythonProcedure
-from harness.rehearsal.single_run import RunSummary
 from harness.util.quoting import clean, word
+lazy from harness.cli.commands.rehearse import exit_unless_passed, report_releases, run_once, run_script
+lazy from harness.cli.options.stubs import select_stubs
+lazy from harness.cli.output import check_writable, print_message
+lazy from harness.cli.replay_records import ReplayRecord, digest_code, find_record
+lazy from harness.cluster.procedure_names import ProcedureName
+lazy from harness.gate.scripts import Script
+lazy from harness.procedures.custom.python_procedure import PythonProcedure
+lazy from harness.rehearsal.single_run import RunSummary
 
 
 @click.command(cls=SectionCommand)

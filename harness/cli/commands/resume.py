@@ -6,14 +6,15 @@ from pathlib import Path
 
 import click
 
-from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import PATH, accept_option, acceptance_options, cluster_options, combine_options
 from harness.cli.options.procedure import continue_with_option
-from harness.cli.options.run import RunOptions, control_options, run_output_options
-from harness.cli.options.values import ClusterOptions
-from harness.operations.changes import resume_change
+from harness.cli.options.run import control_options, run_output_options
+lazy from harness.cli.change_output import print_result, terminal_callbacks
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.options.run_values import RunOptions
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.operations.changes import resume_change
 
 cluster_run_options = combine_options(
     click.pass_context, accept_option, cluster_options, control_options, run_output_options

@@ -9,14 +9,15 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
 from harness.cli.options.common import accept_option, details_option, files_argument, output_options, source_options
-from harness.cli.output import check_writable, show, write
-from harness.cli.suggestions import add_cluster_arguments
 from harness.errors import BadInput, ExitCode
-from harness.report import json_data, status_text
-from harness.report.status import StatusReport, build_status_report
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
+lazy from harness.cli.metrics_output import export_metrics
+lazy from harness.cli.output import check_writable, show, write
+lazy from harness.cli.suggestions import add_cluster_arguments
+lazy from harness.report import json_data, status_text
+lazy from harness.report.status import StatusReport, build_status_report
 
 WATCH_INTERVAL = 5
 """The polling interval of ``--watch``, in seconds."""
@@ -64,7 +65,6 @@ def status(
             raise BadInput(
                 "--watch cannot be combined with -o prometheus", why="each series must appear once", todo=todo
             )
-        from harness.cli.metrics_output import export_metrics  # prometheus_client is slow to import.
 
         report = export_metrics(context, path, skips_damaged_files=not judge)
         context.exit(ExitCode.REFUSED if judge and not report.is_safe_to_change else ExitCode.OK)

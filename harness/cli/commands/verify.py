@@ -7,17 +7,17 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import accept_option, cluster_options, details_option, output_options
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import check_writable, write
-from harness.cli.suggestions import add_cluster_arguments
-from harness.cluster.preflight import REFUSED, Check
 from harness.errors import BadInput, ExitCode
-from harness.operations.backups.files import describe_partial_result, verify_backups
-from harness.operations.verify.cluster import verify_cluster
-from harness.operations.verify.not_checked import describe_incomplete_result, list_unanswered
-from harness.report.status_text import format_checklist
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cli.output import check_writable, write
+lazy from harness.cli.suggestions import add_cluster_arguments
+lazy from harness.cluster.preflight import REFUSED, Check
+lazy from harness.operations.backups.files import describe_partial_result, verify_backups
+lazy from harness.operations.verify.cluster import verify_cluster
+lazy from harness.operations.verify.not_checked import describe_incomplete_result, list_unanswered
+lazy from harness.report.status_text import format_checklist
 
 
 @click.command(cls=SectionCommand)

@@ -19,16 +19,18 @@ import click
 from click.core import ParameterSource
 
 from harness import executors
-from harness.cli import suggestions
-from harness.cli.inputs import kubeconfig
-from harness.cli.inputs.files import expand_directories, has_path_syntax
-from harness.cli.inputs.stated_cluster import apply_lab_defaults
-from harness.cli.options.values import ClusterOptions, selected_versions
-from harness.cli.output import print_message
-from harness.cluster import Versions
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.util.files import display_name
+lazy from harness.cli import suggestions
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.inputs.files import expand_directories, has_path_syntax
+lazy from harness.cli.inputs.stated_cluster import apply_lab_defaults
+lazy from harness.cli.options.values import ClusterOptions, selected_versions
+lazy from harness.cli.output import print_message
+lazy from harness.cluster import Versions
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.pasted.cluster_spec import spec_from_files
+lazy from harness.rehearsal.faults.initial import parse
 
 DEFAULT_BACKEND = "sim"
 """The backend used if no cluster is specified.
@@ -242,8 +244,6 @@ class ClusterSource:
         """Return the specification of the requested lab."""
         options = self.options
         if self.stated_file:
-            from harness.pasted.cluster_spec import spec_from_files  # The parsers load slowly.
-
             spec = spec_from_files((self.stated_file,), options).spec
             return replace(spec, begin=tuple(dict.fromkeys((*spec.begin, *self.initial_faults()))))
         return ClusterSpec(
@@ -258,7 +258,6 @@ class ClusterSource:
         """Parse the ``--initial-fault`` options. Raises :class:`BadInput` for an invalid fault."""
         if not self.options.initial_fault:
             return ()
-        from harness.rehearsal.faults.initial import parse  # Imported lazily because it loads all faults.
 
         return tuple(parse(text) for text in self.options.initial_fault)
 

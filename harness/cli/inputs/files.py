@@ -12,8 +12,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.errors import BadInput, OvnswapError
-from harness.pasted.collect import is_cluster_file
 from harness.util.files import STDIN, TextFiles
+lazy from harness.pasted.collect import is_cluster_file
+lazy from harness.pasted.facts import gather_facts
+lazy from harness.pasted.transcript import Text
+lazy from harness.pasted.truncation import trim_truncated
+lazy from harness.procedures.plan import to_json
 
 _TEXT_SUFFIXES = (".txt", ".log", ".json", ".yaml", ".yml", ".out")
 
@@ -25,7 +29,6 @@ _DATE_PATTERN = re.compile(r"(?<!\d)20\d\d([-_.]?)[01]\d\1[0-3]\d(?:[-_T.:]?\d\d
 
 def plan_as_json(text: str) -> str:
     """Convert a YAML plan to JSON, and return any other text unchanged. Raises ValueError for invalid YAML."""
-    from harness.procedures.plan import to_json  # Imported late because most commands do not read plans.
 
     return to_json(text)
 
@@ -38,8 +41,6 @@ def contains_cluster_state(path: Path) -> bool:
         text = TextFiles().read(str(path), "")
     except OSError, BadInput:
         return False
-    from harness.pasted.facts import gather_facts
-    from harness.pasted.transcript import Text  # Imported lazily because the file rarely exists.
 
     try:
         return gather_facts([Text(str(path), text)]).has_state
@@ -85,9 +86,6 @@ def select_input_paths(arguments: Sequence[str], other_inputs: Sequence[str]) ->
 
 def _read_node_names(path: str) -> set[str] | None:
     """Return the names and addresses in the node listings at ``path``, or None if it has no cluster information."""
-    from harness.pasted.facts import gather_facts
-    from harness.pasted.transcript import Text
-    from harness.pasted.truncation import trim_truncated  # Imported lazily because the parsers load slowly.
 
     found = []
     for file in filter(os.path.isfile, expand_directories([path])):  # A pipe can be read only once.

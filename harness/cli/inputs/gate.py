@@ -13,28 +13,34 @@ from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
 
-from harness.cli.inputs import programs
-from harness.cli.inputs.files import plan_as_json
-from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
-from harness.cli.options.gate import GateOptions, OptionResolver
-from harness.cli.options.procedure import check_not_file_reference
-from harness.cli.options.stubs import load_stubs
-from harness.cli.output import ProgressPrinter, print_message, status_line
-from harness.emulator.stubs import Stub, use_stubs
 from harness.errors import BadInput, parsing_file
-from harness.gate import engine
-from harness.gate.baselines.approvals import PullRequestApproval
-from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
-from harness.gate.baselines.compare import list_tested_sizes
-from harness.gate.baselines.inheritance import inherit_gaps
-from harness.gate.changed_files import check_not_procedure_module
-from harness.gate.cluster_matrix import DEFAULT_SPEC
-from harness.gate.exports import reject_unreadable_export
-from harness.gate.locations import point_to_edits
-from harness.gate.result import GateResult
-from harness.gate.settings import GateSettings
-from harness.gate.stage_runner import build_empty_result
-from harness.gate.subject import (
+from harness.util.files import TextFiles
+from harness.util.phrases import count_noun
+from harness.util.signals import StopFlag, stop_on_signals
+from harness.util.timeout import WRAP_UP_SECONDS, Stuck, use_deadline
+lazy from harness.cli.inputs import programs
+lazy from harness.cli.inputs.files import plan_as_json
+lazy from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
+lazy from harness.cli.options.gate import GateOptions, OptionResolver
+lazy from harness.cli.options.procedure import check_not_file_reference
+lazy from harness.cli.options.stubs import load_stubs
+lazy from harness.cli.output import ProgressPrinter, print_message, status_line
+lazy from harness.emulator.stubs import Stub, use_stubs
+lazy from harness.gate import engine
+lazy from harness.gate.baselines.approvals import PullRequestApproval
+lazy from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
+lazy from harness.gate.baselines.compare import list_tested_sizes
+lazy from harness.gate.baselines.inheritance import inherit_gaps
+lazy from harness.gate.changed_files import check_not_procedure_module
+lazy from harness.gate.cluster_matrix import DEFAULT_SPEC
+lazy from harness.gate.exports import reject_unreadable_export
+lazy from harness.gate.locations import point_to_edits
+lazy from harness.gate.result import GateResult
+lazy from harness.gate.script_driver import gate_idle_program, report_untested_program
+lazy from harness.gate.script_evaluation import OnlySkippedChanges
+lazy from harness.gate.settings import GateSettings
+lazy from harness.gate.stage_runner import build_empty_result
+lazy from harness.gate.subject import (
     OPERATIONS_BY_PROCEDURE,
     Subject,
     UnusableBaseline,
@@ -44,21 +50,17 @@ from harness.gate.subject import (
     subject_from_saved_plan,
     subjects_from_file,
 )
-from harness.procedures.custom.python_procedure import PythonProcedure
-from harness.procedures.plan import is_python_procedure, load
-from harness.project.find import CONFIG_FILE
-from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.worker_pool import connect_workers
-from harness.report.rehearsal.brief import format_first_failure
-from harness.runbooks.formats.exported_plans import is_export
-from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
-from harness.runbooks.runbook import ReadFailure
-from harness.runbooks.stated_nodes import SizeMismatch
-from harness.runbooks.unreached import UnreachedChanges
-from harness.util.files import TextFiles
-from harness.util.phrases import count_noun
-from harness.util.signals import StopFlag, stop_on_signals
-from harness.util.timeout import WRAP_UP_SECONDS, Stuck, use_deadline
+lazy from harness.procedures.custom.python_procedure import PythonProcedure
+lazy from harness.procedures.plan import is_python_procedure, load
+lazy from harness.project.find import CONFIG_FILE
+lazy from harness.rehearsal.single_run import RunSummary
+lazy from harness.rehearsal.worker_pool import connect_workers
+lazy from harness.report.rehearsal.brief import format_first_failure
+lazy from harness.runbooks.formats.exported_plans import is_export
+lazy from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
+lazy from harness.runbooks.runbook import ReadFailure
+lazy from harness.runbooks.stated_nodes import SizeMismatch
+lazy from harness.runbooks.unreached import UnreachedChanges
 
 
 @contextmanager
@@ -125,8 +127,6 @@ class GateInput:
         self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
     ) -> list[GateResult]:
         """Gate a file whose first run as a whole raised ``error``. Raise an error if there is no other method."""
-        from harness.gate.script_driver import gate_idle_program, report_untested_program
-        from harness.gate.script_evaluation import OnlySkippedChanges
 
         is_document = not is_program(program.file)
         if self.parse_error is not None and not is_document:

@@ -5,18 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from harness import executors
-from harness.cli import suggestions
-from harness.cli.interrupts import protect_cleanup
-from harness.cli.options.values import ClusterOptions
-from harness.executors import kube
-from harness.operations.connection import ClusterRef
-from harness.util.signals import block_signals
-
-if TYPE_CHECKING:
-    from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.cli import suggestions
+lazy from harness.cli.interrupts import protect_cleanup
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.executors import kube
+lazy from harness.executors.kube.executor import KubernetesExecutor
+lazy from harness.operations.connection import ClusterRef
 
 KUBECONFIG_PARAMETERS = ("kube_context", "allow_cluster", "kubeconfig")
 
@@ -49,8 +45,7 @@ def open_cluster(
 def load_backend() -> None:
     """Import the kube backend. Raises :class:`BadInput`, with the install command, if a dependency is missing."""
     executors.require("kube")
-    with block_signals():
-        executors.import_backend("kube")
+    executors.import_backend("kube")
 
 
 def cluster_ref(options: ClusterOptions) -> ClusterRef:

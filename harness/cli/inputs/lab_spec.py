@@ -8,13 +8,13 @@ from functools import partial
 import click
 from click.core import ParameterSource
 
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.stated_cluster import read_default_releases
-from harness.cli.output import print_message
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.pasted import cluster_spec
-from harness.report.rehearsal.lab import format_uncopied
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.inputs.stated_cluster import read_default_releases
+lazy from harness.cli.output import print_message
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.pasted import cluster_spec
+lazy from harness.report.rehearsal.lab import format_uncopied
 
 
 def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_described: bool = False) -> ClusterSpec:

@@ -13,18 +13,18 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness import executors
-from harness.cli.inputs import kubeconfig
-from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
-from harness.cli.interrupts import protect_cleanup
-from harness.cli.output import print_message
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError, WaitTimeout
-from harness.executor import LabExecutor
-from harness.operations.settings import state_directory
-from harness.pasted.collect import script
-from harness.tape import Tape
 from harness.util import files
-from harness.util.signals import block_signals
+lazy from harness.cli.inputs import kubeconfig
+lazy from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
+lazy from harness.cli.interrupts import protect_cleanup
+lazy from harness.cli.output import print_message
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.executor import LabExecutor
+lazy from harness.operations.settings import state_directory
+lazy from harness.pasted.collect import script
+lazy from harness.rehearsal import lab_setup
+lazy from harness.tape import Tape
 
 
 @contextmanager
@@ -36,8 +36,7 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
     """
     assert source.backend is not None, "a lab always has a backend"
     spec = spec or source.spec()
-    with block_signals():
-        executors.import_backend(source.backend)
+    executors.import_backend(source.backend)
     try:
         lab = executors.create(source.backend, spec, tape=Tape(seed=source.options.seed))
     except WaitTimeout as timeout:
@@ -45,9 +44,7 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
         raise OvnswapError(f"the lab failed to start: {timeout}", why="no plan was created yet", todo=todo) from None
     try:
         if spec.down or spec.begin:
-            with block_signals():
-                from harness.rehearsal.lab_setup import apply_initial_faults
-            apply_initial_faults(lab, spec)
+            lab_setup.apply_initial_faults(lab, spec)
         yield lab
     finally:
         with protect_cleanup():

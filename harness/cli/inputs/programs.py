@@ -11,12 +11,13 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.output import print_message
 from harness.errors import BadInput
-from harness.runbooks import reader
-from harness.runbooks.formats.exported_plans import is_export
-from harness.runbooks.formats.markdown import find_rollback_lines
-from harness.runbooks.formats.source_file import (
+lazy from harness.cli.output import print_message
+lazy from harness.runbooks import reader
+lazy from harness.runbooks.execution import sandbox_lab
+lazy from harness.runbooks.formats.exported_plans import is_export
+lazy from harness.runbooks.formats.markdown import find_rollback_lines
+lazy from harness.runbooks.formats.source_file import (
     can_interpret,
     find_called_files,
     is_program,
@@ -91,7 +92,6 @@ def unavailable_reason(name: str = "") -> str:
 
     Documents and shell scripts can always run, because they are interpreted.
     """
-    from harness.runbooks.execution import sandbox_lab
 
     return "" if name and can_interpret(name) else sandbox_lab.sandbox_unavailable_reason()
 

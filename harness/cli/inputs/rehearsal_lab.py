@@ -12,19 +12,19 @@ import click
 from click.core import ParameterSource
 
 from harness import tape
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.output import print_message
-from harness.cli.rehearsal_output import RehearseOptions
-from harness.cluster import DATABASES, Versions
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.procedures.plan import Plan, parse_versions
-from harness.project.config import MAX_MEMBERS
-from harness.rehearsal.rebind import initial_member_count
-from harness.runbooks.formats.exported_plans import read_export_releases
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.output import print_message
+lazy from harness.cli.rehearsal_output import RehearseOptions
+lazy from harness.cluster import DATABASES, Versions
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.procedures.plan import Plan, parse_versions
+lazy from harness.project.config import MAX_MEMBERS
+lazy from harness.rehearsal.rebind import initial_member_count
+lazy from harness.runbooks.formats.exported_plans import read_export_releases
 
 _BUILT_IN = (ProcedureName.GUARDED, ProcedureName.DOCUMENTED)
 _MEMBERSHIP_CHANGES = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE)

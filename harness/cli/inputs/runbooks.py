@@ -7,21 +7,22 @@ from dataclasses import dataclass, replace
 
 import click
 
-from harness.cli.options.values import is_option_set
-from harness.cli.output import print_message
-from harness.cluster import DATABASES, ClusterView, Node, health
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import ClusterSpec, check_distinct_nodes
 from harness.errors import BadInput, parsing_file
-from harness.gate.cluster_matrix import with_installation_settings
-from harness.gate.subject import request_for_plan, translate_plan
-from harness.procedures.plan import Plan
-from harness.procedures.planning import lookup
-from harness.procedures.request import PlanRequest
-from harness.rehearsal.case import Case
-from harness.rehearsal.lab_setup import open_lab
-from harness.runbooks import infer_cluster, reader
 from harness.util.progress import Notify, discard
+lazy from harness.cli.options.values import is_option_set
+lazy from harness.cli.output import print_message
+lazy from harness.cluster import DATABASES, ClusterView, Node, health
+lazy from harness.cluster.procedure_names import PlanVerb, ProcedureName
+lazy from harness.cluster.spec import ClusterSpec, check_distinct_nodes
+lazy from harness.gate.cluster_matrix import with_installation_settings
+lazy from harness.gate.subject import request_for_plan, translate_plan
+lazy from harness.procedures.plan import Plan
+lazy from harness.procedures.planning import lookup
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.rehearsal.campaign import check_targets
+lazy from harness.rehearsal.case import Case
+lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.runbooks import infer_cluster, reader
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,8 +105,6 @@ def bind_to_lab(selected: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
         else reader.read_saved_plan(selected.content, selected.name)
     )
     if saved is not None:
-        from harness.rehearsal.campaign import check_targets  # Imported lazily because lint does not need rehearsals.
-
         plan = saved[0]
         if selected.verb not in ("", plan.verb):
             raise _missing_procedure_error(selected)

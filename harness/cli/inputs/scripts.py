@@ -7,16 +7,16 @@ from pathlib import Path
 
 import click
 
-from harness.cli.inputs.runbooks import lab_for_runbook
-from harness.cli.options.values import is_option_set
-from harness.cli.output import print_message
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.scripts import SCRIPT_REQUEST, Script, build_script_case
-from harness.project.config import Statement
-from harness.project.stated_cluster import with_member_down
-from harness.rehearsal.case import Case
-from harness.runbooks.stated_nodes import apply_stated_size
+lazy from harness.cli.inputs.runbooks import lab_for_runbook
+lazy from harness.cli.options.values import is_option_set
+lazy from harness.cli.output import print_message
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.gate.scripts import SCRIPT_REQUEST, Script, build_script_case
+lazy from harness.project.config import Statement
+lazy from harness.project.stated_cluster import with_member_down
+lazy from harness.rehearsal.case import Case
+lazy from harness.runbooks.stated_nodes import apply_stated_size
 
 
 def choose_script(

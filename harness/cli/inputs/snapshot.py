@@ -10,26 +10,29 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from harness.cli.inputs import kubeconfig
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.options.values import selected_versions
-from harness.cli.output import print_message
-from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
-from harness.cluster.addresses import is_ip
-from harness.cluster.client_ports import list_serving_members
-from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, NeedsOutput, Refused, parsing_file
-from harness.operations import connection
-from harness.pasted.caveats import Unread
-from harness.pasted.collect import collection_time
-from harness.pasted.facts import gather_facts
-from harness.pasted.reader import read_cluster
-from harness.pasted.transcript import Text
-from harness.pasted.truncation import trim_truncated
-from harness.procedures.recovery.missing_copies import CopyProblem
-from harness.procedures.request import PlanRequest
-from harness.report.status import IncompleteChange
 from harness.util.files import TextFiles, display_name, reject_saved_plan
+lazy from harness.cli.inputs import kubeconfig, new_cluster
+lazy from harness.cli.inputs.cluster_source import ClusterSource
+lazy from harness.cli.options.values import selected_versions
+lazy from harness.cli.output import print_message
+lazy from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
+lazy from harness.cluster.addresses import is_ip
+lazy from harness.cluster.client_ports import list_serving_members
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.operations import connection
+lazy from harness.operations.incomplete_change import unfinished_change
+lazy from harness.operations.inspection import find_unread_logs, inspect_cluster
+lazy from harness.pasted.caveats import Unread
+lazy from harness.pasted.collect import collection_time
+lazy from harness.pasted.facts import gather_facts
+lazy from harness.pasted.reader import read_cluster
+lazy from harness.pasted.transcript import Text
+lazy from harness.pasted.truncation import trim_truncated
+lazy from harness.procedures.recovery.missing_copies import CopyProblem
+lazy from harness.procedures.request import PlanRequest
+lazy from harness.procedures.rules.client_ports import add_port_probes
+lazy from harness.report.status import IncompleteChange
 
 STALE_AFTER_HOURS = 2
 """The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""
@@ -85,9 +88,6 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
     if source.backend is None:
         return read(source, partly=partly, whole=whole)
     if source.is_cluster:
-        from harness.operations.incomplete_change import unfinished_change
-        from harness.operations.inspection import find_unread_logs, inspect_cluster
-
         with kubeconfig.open_cluster(source.options) as executor:
             view, files = inspect_cluster(executor, source.options.accepted)
             # `partly` is set for a status report. It may be polled, so reading every database file would cost too much.
@@ -100,8 +100,6 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             notes = (LOGS_NOT_READ.format(", ".join(pods)),) if (pods := find_unread_logs(view)) else ()
             description = connection.describe_cluster(executor)
             return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
-    from harness.cli.inputs import new_cluster  # Imported lazily because it loads the simulator.
-    from harness.procedures.rules.client_ports import add_port_probes
 
     with new_cluster.open_lab(source) as lab:
         view = add_port_probes(lab, lab.view())

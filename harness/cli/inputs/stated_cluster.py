@@ -8,20 +8,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
-from harness.cli.options.values import is_option_set
-from harness.cli.output import print_message
-from harness.cluster import Versions
-from harness.cluster.spec import TODAY
-from harness.project.find import find_config
-
-if TYPE_CHECKING:
-    from harness.project.config import Statement
-    from harness.project.stated_cluster import StatedCluster
+lazy from harness.cli.options.values import is_option_set
+lazy from harness.cli.output import print_message
+lazy from harness.cluster import Versions
+lazy from harness.cluster.spec import TODAY
+lazy from harness.project.config import Statement
+lazy from harness.project.find import find_config
+lazy from harness.project.stated_cluster import StatedCluster, load_stated_cluster, override_procedure_settings
 
 _RELEASE_OPTIONS = ("kubernetes", "kube_ovn", "ovs")
 
@@ -57,7 +55,6 @@ def _find_stated_cluster(context: click.Context) -> StatedCluster | None:
     params = context.params
     if params.get("no_config") or (path := find_config(Path.cwd())) is None:
         return None
-    from harness.project.stated_cluster import load_stated_cluster
 
     return load_stated_cluster(path, str(params.get("file") or params.get("procedure") or ""))
 
@@ -93,8 +90,6 @@ def _name(versions: Versions) -> dict[str, Any]:
 
 def read_procedure_settings(context: click.Context, arguments: tuple[str, ...] = ()) -> Statement:
     """Return the settings of the command's procedure. Its options and ``arguments`` override the stated ones."""
-    from harness.project.config import Statement
-    from harness.project.stated_cluster import override_procedure_settings
 
     params, stated = context.params, _find_stated_cluster(context)
     options = Statement(

@@ -6,12 +6,12 @@ import time
 
 import click
 
-from harness.cli.interrupts import START_TIME_KEY
-from harness.cli.options.common import Decorator
 from harness.errors import BadInput
-from harness.rehearsal.depth import Depth
 from harness.util.durations import parse_seconds
 from harness.util.timeout import use_deadline
+lazy from harness.cli.interrupts import START_TIME_KEY
+lazy from harness.cli.options.common import Decorator
+lazy from harness.rehearsal.depth import Depth
 
 _DEPTH_HELP = (
     "The fixed list of cases to run. standard injects each fault type at each step, "

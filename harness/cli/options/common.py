@@ -12,11 +12,12 @@ import click
 from click.shell_completion import CompletionItem
 
 from harness import executors
-from harness.cli.help_text import KUBE_SECTION, LAB_SECTION, PASTED_OUTPUT_SECTION
 from harness.cli.options.completion import complete_members
-from harness.cli.output import AS_YAML
 from harness.cluster.preflight import ACCEPT_OPTION, Acceptance, parse_acceptance
 from harness.cluster.spec import ClusterSpec
+lazy from harness.cli.help_text import KUBE_SECTION, LAB_SECTION, PASTED_OUTPUT_SECTION
+lazy from harness.cli.output import AS_YAML
+lazy from harness.procedures.plan import is_python_procedure
 
 Decorator = Callable[[Any], Any]
 DEFAULT_SPEC = ClusterSpec()
@@ -282,9 +283,6 @@ class ProcedureName(click.ParamType):  # type: ignore[type-arg]  # Older click r
         self.built_in = built_in
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        # Imported lazily, because most commands do not need the planner.
-        from harness.procedures.plan import is_python_procedure
-
         if value not in self.built_in and not is_python_procedure(value):
             self.fail(f"{value!r} is not one of {', '.join(map(repr, self.built_in))}, or MODULE:FUNCTION.", param, ctx)
         return value

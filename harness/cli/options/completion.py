@@ -9,8 +9,13 @@ from pathlib import Path
 import click
 from click.shell_completion import split_arg_string
 
-from harness.cli.options.values import ClusterOptions
 from harness.errors import OvnswapError
+lazy from harness.cli.options.values import ClusterOptions
+lazy from harness.cluster import CENTRAL
+lazy from harness.executors.kube import discovery
+lazy from harness.executors.kube.executor import open_api
+lazy from harness.pasted.transcript import Text
+lazy from harness.util.files import TextFiles
 
 DEFAULT_CLUSTER_FILE = "cluster.txt"
 """The cluster file to read if the command line does not name one yet.
@@ -37,10 +42,7 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     Return an empty mapping if the cluster cannot be read, because completion cannot display errors. As in other
     commands, a real cluster must be identified by both context and UID. No command is executed in its pods.
     """
-    from harness.cluster import CENTRAL
     from harness.pasted.reader import read_cluster
-    from harness.pasted.transcript import Text
-    from harness.util.files import TextFiles
 
     # Read the whole command line from COMP_WORDS, because click omits the words after the cursor.
     line = split_arg_string(os.environ.get("COMP_WORDS", ""))
@@ -52,9 +54,6 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     ]
     with suppress(OvnswapError, ImportError):
         if options.backend == "kube":
-            from harness.executors.kube import discovery
-            from harness.executors.kube.executor import open_api
-
             api, uid = open_api(options.kubeconfig, options.kube_context, options.allow_cluster)
             key, value = discovery.find(api, uid, options.namespace).label
             metadata = (node["metadata"] for node in api.read("core", "list_node")["items"])

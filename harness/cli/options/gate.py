@@ -7,29 +7,30 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.cli.inputs.files import expand_directories
-from harness.cli.options.budget import parse_duration
 from harness.cli.options.values import ClusterOptions, OptionGroup, selected_versions
-from harness.cli.output import (
+from harness.errors import BadInput
+from harness.util.files import display_name
+lazy from harness.cli.inputs.files import expand_directories
+lazy from harness.cli.options.budget import parse_duration
+lazy from harness.cli.output import (
     print_message,
 )
-from harness.cluster import Versions
-from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput
-from harness.gate.baselines.read_files import hash_file
-from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
-from harness.gate.settings import GateSettings
-from harness.project.config import GateConfig, Statement, load_config
-from harness.project.find import CONFIG_FILE, find_config, list_config_directories
-from harness.project.stated_cluster import (
+lazy from harness.cluster import Versions
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.gate.baselines.read_files import hash_file
+lazy from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
+lazy from harness.gate.settings import GateSettings
+lazy from harness.pasted.cluster_spec import spec_from_files
+lazy from harness.project.config import GateConfig, Statement, load_config
+lazy from harness.project.find import CONFIG_FILE, find_config, list_config_directories
+lazy from harness.project.stated_cluster import (
     StatedCluster,
     override_procedure_settings,
     select_stated_cluster,
     with_member_down,
 )
-from harness.rehearsal.depth import Depth
-from harness.report.rehearsal.lab import format_uncopied
-from harness.util.files import display_name
+lazy from harness.rehearsal.depth import Depth
+lazy from harness.report.rehearsal.lab import format_uncopied
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,7 +239,6 @@ def _with_default_releases(options: GateOptions) -> GateOptions:
 
 
 def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions, stated: StatedCluster) -> ClusterSpec:
-    from harness.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
 
     cluster = spec_from_files(expand_directories(files), overrides, lambda: stated.read_spec().versions)
     print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")

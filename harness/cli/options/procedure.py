@@ -17,9 +17,9 @@ import click
 
 from harness.cli.options.common import ProcedureName
 from harness.errors import BadInput
-from harness.procedures.custom.python_procedure import VERBS, PythonProcedure
-from harness.procedures.plan import BUILT_IN, is_guarded, is_python_procedure
-from harness.procedures.request import PlanRequest
+lazy from harness.procedures.custom.python_procedure import VERBS, PythonProcedure
+lazy from harness.procedures.plan import BUILT_IN, is_guarded, is_python_procedure
+lazy from harness.procedures.request import PlanRequest
 
 continue_with_option = click.option(
     "--procedure",

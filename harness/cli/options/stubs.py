@@ -7,7 +7,8 @@ from pathlib import Path
 
 import click
 
-from harness.emulator.stubs import Stub, use_stubs
+lazy from harness.emulator.stubs import Stub, use_stubs
+lazy from harness.runbooks.stub_rules import check_stubbed_files, parse_stubs
 
 stub_option = click.option(
     "--stub",
@@ -28,9 +29,6 @@ def load_stubs(values: Sequence[str], files: Iterable[str]) -> tuple[Stub, ...]:
     """Parse the ``values`` of ``--stub``, and validate them for the scripts among ``files``."""
     if not values:
         return ()
-    # Imported lazily because it loads the lab.
-    from harness.runbooks.stub_rules import check_stubbed_files, parse_stubs
-
     stubs = parse_stubs(values)
     for path in filter(Path.is_file, map(Path, files)):
         check_stubbed_files(path, stubs)

@@ -13,9 +13,9 @@ from typing import Any, Self
 import click
 from click.core import ParameterSource
 
-from harness.cluster import Versions
-from harness.cluster.preflight import Acceptance
 from harness.cluster.spec import TODAY, ClusterSpec, override_versions
+lazy from harness.cluster import Versions
+lazy from harness.cluster.preflight import Acceptance
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,19 +16,19 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand, SectionGroup
-from harness.cli.inputs.files import plan_as_json, reject_cluster_file
 from harness.cli.options.common import Decorator, file_names, procedure_options, recovery_options, removal_options
 from harness.cli.options.completion import complete_members, complete_non_members
-from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
 from harness.cli.options.values import OptionGroup
-from harness.cluster.backups.backup_file import read_backup
 from harness.cluster.client_lists import DEFER_OPTION
-from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
-from harness.procedures.plan import load
-from harness.procedures.request import PlanRequest
 from harness.util.files import TextFiles, display_name
+lazy from harness.cli.inputs.files import plan_as_json, reject_cluster_file
+lazy from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
+lazy from harness.cluster.backups.backup_file import read_backup
+lazy from harness.cluster.procedure_names import PlanVerb
+lazy from harness.cluster.spec import ClusterSpec
+lazy from harness.procedures.plan import load
+lazy from harness.procedures.request import PlanRequest
 
 VERB_OPTION = "--verb"
 """The option whose value, such as ``remove``, must not be mistaken for the verb."""

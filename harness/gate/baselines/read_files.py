@@ -10,9 +10,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.gate.subject import Subject
-from harness.procedures.custom.python_procedure import PythonProcedure
-from harness.runbooks.formats.source_file import find_called_files
+lazy from harness.gate.subject import Subject
+lazy from harness.procedures.custom.python_procedure import PythonProcedure
+lazy from harness.runbooks.formats.source_file import find_called_files
 
 APPROVALS_FILE = "gate-approvals.txt"
 """The file that the gate reads from the current directory, if it exists."""

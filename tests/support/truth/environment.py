@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from harness.cli import change_output
 from harness.cli.app import INTERNAL_ERROR_EXIT_CODE, cli
 from harness.cli.commands import plan
-from harness.cli.options.run import RunOptions
+from harness.cli.options.run_values import RunOptions
 from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind
