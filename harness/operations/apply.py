@@ -34,7 +34,6 @@ from harness.operations.run_progress import EffectRecorder, ProgressRecorder, ad
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, stop_gracefully_on_signals
 from harness.operations.verify.ports import add_port_preview
-from harness.procedures.custom.continuation import find_reviewed_numbers
 from harness.procedures.custom.own_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
@@ -321,7 +320,9 @@ class LockedCluster:
             # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]
             if plan.reviewed is not None:
-                notify(_describe_continuation(plan, plan.reviewed))
+                notify(
+                    f"continuing the reviewed plan (digest {plan.digest}) with steps {format_ranges(plan.step_numbers)}"
+                )
             is_confirmed = callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
             # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
             if not is_confirmed and not plan.refusals:
@@ -482,14 +483,6 @@ def check_release(plan: Plan, view: ClusterView) -> None:
             raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
 
 
-def _describe_continuation(remaining: Plan, reviewed: Plan) -> str:
-    """Return a message that relates the step numbers of a resumed run to those that the reviewer saw."""
-    numbers = find_reviewed_numbers(remaining, reviewed)
-    steps = f"{'step' if len(numbers) == 1 else 'steps'} {format_ranges(numbers)}"
-    renumbered = format_ranges(range(1, len(numbers) + 1))
-    return f"continuing the reviewed plan (digest {reviewed.digest}) with its {steps}, numbered {renumbered} below"
-
-
 def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
     done, last = outcome.error is None, outcome.steps[-1] if outcome.steps else None
     between_changes = isinstance(outcome.error, Interrupted) and not outcome.error.why
@@ -499,7 +492,7 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
         ended=outcome.ended,
         pending_steps=() if done else record.pending_steps,
         checkpoint="" if done else record.checkpoint,
-        step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
+        step=f"{outcome.plan.format_position(last.number)} {last.title}" if last is not None else "",
         safe=done or isinstance(outcome.error, StoppedSafe | StepsNotRun) or between_changes,
         stop_reason="" if outcome.error is None else outcome.error.seen,
         backups=tuple(
@@ -520,7 +513,7 @@ def dry_run_patches(executor: KubernetesExecutor, plan: Plan) -> list[Check]:
     """
     checks = []
     with executor.dry_run():
-        for number, step in enumerate(plan.steps, 1):
+        for number, step in zip(plan.step_numbers, plan.steps, strict=True):
             if type(step) not in DRY_RUN_STEPS:
                 continue
             try:

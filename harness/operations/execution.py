@@ -77,13 +77,13 @@ def run(
     def watch(progress: Progress) -> None:
         recorder.record_progress(progress)
         if progress.kind == "started":
-            stop_detector.start_step(progress.number, progress.step)
+            stop_detector.start_step(plan.to_step_number(progress.number), progress.step)
         control.record_progress(progress)
         if lab.watch is not None:
             lab.watch(progress)
         audit.record_progress(progress, recorder.view)
         if lab.lock is not None and progress.kind == "started":
-            lab.lock.current_step = f"{progress.number}/{progress.total} {progress.step.title}"
+            lab.lock.current_step = f"{plan.format_position(progress.number)} {progress.step.title}"
         reporter(progress)
 
     error, history, end, seconds = None, None, None, 0.0

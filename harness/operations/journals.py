@@ -18,6 +18,7 @@ from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.executor import Executor
 from harness.procedures.steps import Backup
+from harness.report.run_history import find_step_number
 from harness.runner import journal
 from harness.runner.runner import Progress
 
@@ -92,7 +93,8 @@ def _read_progress(start_event: Event, after: Sequence[Event]) -> dict[str, str]
     ends = [event for event in after if event["event"] in ("finished", "stopped", "interrupted")]
     state = DONE if ends and ends[-1]["event"] == "finished" else STOPPED if ends else RUNNING
     message = str(ends[-1].get("seen", "")) if ends else ""
-    last_step = f"{steps[-1].get('number')}/{start_event.get('steps', '?')}" if steps else ""
+    total = start_event.get("reviewed_steps", start_event.get("steps", "?"))
+    last_step = f"{find_step_number(start_event, steps[-1].get('number'))}/{total}" if steps else ""
     last = after[-1] if after else start_event
     return {"state": state, "step": last_step, "ended": str(last.get("time", "")), "said": message}
 

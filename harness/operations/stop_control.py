@@ -153,14 +153,15 @@ class RunControl:
         if not self._safe_points:
             return "the run stops before its first step"
         if self._is_checking_first_change:
-            return f"the run stops after step {self.number - 1}, without changing anything"
+            return f"the run stops after step {self.plan.to_step_number(self.number - 1)}, without changing anything"
         if self._is_unchanged_after(self.number):
-            return f"the run stops after step {self.number}, without changing anything"
+            return f"the run stops after step {self.plan.to_step_number(self.number)}, without changing anything"
         safe_point = self.next_safe_point()
         if safe_point is None:
             return "the next safe point is the end of the run"
         steps = self.plan.steps[self.number - 1 : safe_point]
-        return f"the next safe point is after step {safe_point}, {clean(steps[-1].title)} ({len(steps)} remaining)"
+        number = self.plan.to_step_number(safe_point)
+        return f"the next safe point is after step {number}, {clean(steps[-1].title)} ({len(steps)} remaining)"
 
     def next_safe_point(self) -> int | None:
         """Return the number of the next step after which the run can stop, or None if only the end is safe."""
@@ -174,7 +175,7 @@ class RunControl:
         """Describe briefly where the run would stop. The text must fit next to the step in a narrow terminal."""
         safe_point = self.next_safe_point()
         stop_point = (
-            f"after step {safe_point}, {safe_point - self.number + 1} remaining"
+            f"after step {self.plan.to_step_number(safe_point)}, {safe_point - self.number + 1} remaining"
             if safe_point is not None
             else "at the end"
         )
@@ -259,7 +260,8 @@ class RunControl:
         if self._announced_step is None:
             self._announce_stop()
         elif self._announced_step < number:
-            self._notify(f"cannot stop after step {number - 1}, because {_describe_obstacle(view)}")
+            previous_number = self.plan.to_step_number(number - 1)
+            self._notify(f"cannot stop after step {previous_number}, because {_describe_obstacle(view)}")
             self._announce_stop()
         return ""
 
@@ -284,7 +286,9 @@ class RunControl:
             self._confirm_current_step(is_safe_point=is_safe_point, is_unchanged=is_unchanged)
         if is_unchanged and is_change(self.plan.steps[number - 1]):
             self.poll_stop_requests()  # The periodic check could be too late for the first change.
-        request = f"--until requested a stop after step {self._until}" if number > self._until else self.reason
+        request = self.reason
+        if number > self._until:
+            request = f"--until requested a stop after step {self.plan.to_step_number(self._until)}"
         if not request:
             return goal
         # The goal may only be a state from which a rollback can start, and no rollback follows a requested stop.
@@ -294,7 +298,7 @@ class RunControl:
         self.has_stopped_on_request = True
         if not is_safe and self.is_continuation:
             raise Interrupted(
-                f"stopped after step {number - 1} of {len(self.plan.steps)}: {request}",
+                f"stopped after step {self.plan.format_position(number - 1, ' of ')}: {request}",
                 why="nothing was changed, but the earlier run is not at a safe point",
                 todo="rerun this command soon",
             )
@@ -311,7 +315,8 @@ class RunControl:
             safety_note = "this run has not changed anything yet"
         else:
             safety_note = "not safe to stop here"
-        question = f"step {self.number} of {len(self.plan.steps)}: {clean(step.title)} ({safety_note}). Continue?"
+        position = self.plan.format_position(self.number, " of ")
+        question = f"step {position}: {clean(step.title)} ({safety_note}). Continue?"
         if self._confirm_step is None or not self._confirm_step(question):
             self.request_stop("the step was not confirmed")
 
@@ -363,14 +368,15 @@ def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[No
 
 
 def select_last_step(plan: Plan, until: str) -> int:
-    """Return the number of the step that ``until`` gives as a number or as part of a title, or of the last step.
+    """Return the position of the step that ``until`` gives as a number or as part of a title, or of the last step.
 
     Case is ignored, and a whole title takes precedence over part of a title. Raise :class:`BadInput` unless exactly one
     step matches, because another choice could run past the point at which the operator wants to stop.
     """
     if not until:
         return len(plan.steps)
-    titles = {number: step.title for number, step in enumerate(plan.steps, 1)}
+    numbers = plan.step_numbers
+    titles = {number: step.title for number, step in zip(numbers, plan.steps, strict=True)}
     if until.isdecimal():
         matches = [number for number in titles if number == int(until)]
     else:
@@ -380,7 +386,7 @@ def select_last_step(plan: Plan, until: str) -> int:
     if not matches:
         raise BadInput(
             f"--until {until}: the plan has no such step",
-            todo=f"use a number from 1 to {len(plan.steps)}, or part of a step's title",
+            todo=f"use a number from {min(numbers, default=1)} to {max(numbers, default=0)}, or part of a step's title",
         )
     if len(matches) > 1:
         raise BadInput(
@@ -388,4 +394,4 @@ def select_last_step(plan: Plan, until: str) -> int:
             why="; ".join(f"step {number}: {clean(titles[number])}" for number in matches),
             todo=f"use the step's number, such as --until {matches[0]}",
         )
-    return matches[0]
+    return numbers.index(matches[0]) + 1

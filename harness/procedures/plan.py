@@ -200,6 +200,32 @@ class Plan:
         """
         return (self.reviewed or self)._hash_steps()
 
+    @property
+    def step_numbers(self) -> tuple[int, ...]:
+        """The number under which each step is shown. The rest of a reviewed plan keeps the reviewed numbers."""
+        if self.reviewed is not None:
+            # Titles repeat. Match from the end, because only a step that must run again precedes a finished one.
+            unmatched = [step.title for step in self.steps]
+            numbers: list[int] = []
+            for number in range(len(self.reviewed.steps), 0, -1):
+                if unmatched and unmatched[-1] == self.reviewed.steps[number - 1].title:
+                    unmatched.pop()
+                    numbers.insert(0, number)
+            if not unmatched:
+                return tuple(numbers)
+        return tuple(range(1, len(self.steps) + 1))
+
+    def to_step_number(self, position: int) -> int:
+        """Return the number of the step at ``position``, which counts from 1. Position 0 precedes the first step."""
+        numbers = self.step_numbers
+        if not numbers:
+            return position
+        return numbers[position - 1] if position else numbers[0] - 1
+
+    def format_position(self, position: int, separator: str = "/") -> str:
+        """Format the number of the step at ``position`` and the number of steps in the whole plan, as in ``12/37``."""
+        return f"{self.to_step_number(position)}{separator}{len((self.reviewed or self).steps)}"
+
     def _hash_steps(self) -> str:
         steps = [identify_step(step) for step in self.steps if is_in_digest(step)]
         text = json.dumps([self.author, self.verb, steps], sort_keys=True)

@@ -8,7 +8,6 @@ from itertools import groupby
 
 from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
-from harness.procedures.custom.continuation import find_reviewed_numbers
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.safe_points import ListHazard
@@ -148,11 +147,11 @@ def format_ranges(numbers: Iterable[int]) -> str:
     return ", ".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
 
 
-def describe_hazards(rows: Sequence[StepForecast]) -> list[str]:
+def describe_hazards(rows: Sequence[StepForecast], step_numbers: Sequence[int] = ()) -> list[str]:
     """Return one sentence for each way in which an election could do harm if the change stopped between two steps."""
-    sentences = []
+    sentences, step_numbers = [], step_numbers or range(1, len(rows) + 1)
     for hazard in ListHazard:
-        if numbers := [number for number, row in enumerate(rows, start=1) if row.hazard is hazard]:
+        if numbers := [number for number, row in zip(step_numbers, rows, strict=True) if row.hazard is hazard]:
             noun = "step" if len(numbers) == 1 else "steps"
             sentences.append(f"do not stop after {noun} {format_ranges(numbers)}: {hazard.value}")
     return sentences
@@ -174,6 +173,8 @@ def header_lines(
     duration = f", {format_minutes(durations.total)}" if durations.is_complete else ""
     procedure = "" if plan.procedure == ProcedureName.GUARDED else f", {plan.procedure} procedure"
     steps = format_count(len(rows), "step")
+    if plan.reviewed is not None:
+        steps = f"{len(rows)} of {len(plan.reviewed.steps)} steps left"
     state = "REFUSED by the preflight checks: " if plan.refusals else ""
     lines = _labeled_lines(
         "plan", f"{state}{subject(plan)}{procedure}: {steps}{duration}", "alarm" if state else "head"
@@ -184,7 +185,7 @@ def header_lines(
     if lab:
         lines += _labeled_lines("lab", f"this plan is not for a real cluster ({lab})", "warning")
     if durations.stop_reason:
-        number = len(durations.seconds) + 1
+        number = plan.to_step_number(min(len(durations.seconds) + 1, len(plan.steps)))
         lines += _labeled_lines("time", f"the simulation failed at step {number}: {durations.stop_reason}", "warning")
     elif durations.unavailable_reason:
         lines += _labeled_lines("time", f"unknown: {durations.unavailable_reason}")
@@ -211,12 +212,12 @@ def header_lines(
             ]
     if plan.refusals and not details:
         return lines
-    for number, step in enumerate(plan.steps, 1):
+    for number, step in zip(plan.step_numbers, plan.steps, strict=True):
         if isinstance(step, RunCommand):
             label = "cleanup:" if step.cleanup else "runs:"
             target = "" if step.use_run_cluster else " (in your shell's current context)"
             lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
-    for note in (*plan.notes, *describe_hazards(rows)):
+    for note in (*plan.notes, *describe_hazards(rows, plan.step_numbers)):
         lines += _labeled_lines("note", note)
     text = f"lowest fault tolerance: {format_lowest_tolerance(rows)}" if rows else ""
     if text and (details or NO_QUORUM in text):
@@ -236,7 +237,7 @@ def _step_table(
     as_is = plan.procedure == ProcedureName.DOCUMENTED  # Its commands must appear as in the documentation.
     cells = [
         (
-            str(number),
+            str(plan.to_step_number(number)),
             format_tolerance(row),
             "yes" if row.is_safe_point else "NO",
             durations.format_step_duration(number),
@@ -280,11 +281,8 @@ def group_by_phase(plan: Plan) -> list[tuple[PlanPhase, list[int]]]:
 
 def list_phases(plan: Plan) -> tuple[PlanPhase, ...]:
     """Return the phase of each step. The rest of a reviewed plan keeps the phases that the reviewer saw."""
-    if plan.reviewed is not None:
-        phases, numbers = assign_phases(plan.reviewed.steps), find_reviewed_numbers(plan, plan.reviewed)
-        if len(numbers) == len(plan.steps):
-            return tuple(phases[number - 1] for number in numbers)
-    return assign_phases(plan.steps)
+    phases = assign_phases((plan.reviewed or plan).steps)
+    return tuple(phases[number - 1] for number in plan.step_numbers)
 
 
 def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:

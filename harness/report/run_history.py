@@ -90,6 +90,14 @@ def last_run(events: Sequence[Event]) -> PastRun:
     )
 
 
+def find_step_number(start_event: Event, position: Any) -> Any:
+    """Return the number of a run's step at ``position``. A resumed run records the numbers of the reviewed plan."""
+    numbers = start_event.get("reviewed_numbers")
+    if isinstance(numbers, list) and isinstance(position, int) and 0 < position <= len(numbers):
+        return numbers[position - 1]
+    return position
+
+
 def _step_title(event: Event) -> str:
     step = event.get("step") or {}
     try:
@@ -106,7 +114,8 @@ def past_run_lines(events: Sequence[Event]) -> list[str]:
     rows = []
     for step, time in zip(run.steps, run.step_start_times, strict=True):
         took = "-" if step.ended is None else f"{step.ended - step.started:.0f} s"
-        rows.append((time or f"{step.started:.0f} s", str(step.number), step.outcome, took, clean(step.title)))
+        number = clean(str(find_step_number(run.start_event, step.number)))
+        rows.append((time or f"{step.started:.0f} s", number, step.outcome, took, clean(step.title)))
     lines += align_columns((("TIME", "#", "OUTCOME", "TOOK", "STEP"), *rows)) if rows else ["no step was started"]
     return [*lines, *(f"reason:  {clean(reason)}" for reason in run.reasons)]
 

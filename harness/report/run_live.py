@@ -106,7 +106,7 @@ class PlainReporter(Reporter):
                 self._print(line)
             return
         text = clean(progress.text.split("\n")[0]) if progress.kind in ("waiting", "failed", "done") else ""
-        position = f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
+        position = progress.label or f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
         line = f"[{progress.at:6.1f} s] {position} {progress.kind:<8} {clean(progress.step.title)}"
         # Put the tolerated failures before the text, because the text may end with a command to copy.
         if progress.kind != "started" and self._margins:
@@ -147,6 +147,7 @@ class LiveReporter(Reporter):
         log: str,
         watch: Callable[[], float] = time.monotonic,
     ) -> None:
+        self._plan, self._numbers = plan, plan.step_numbers
         self._titles = [clean(step.title) for step in plan.steps]
         self._states = ["to do"] * len(self._titles)
         self._current = 0
@@ -181,7 +182,11 @@ class LiveReporter(Reporter):
         first = max(0, min(self._current - STEPS_BEFORE, len(self._titles) - STEPS_BEFORE - STEPS_AFTER - 1))
         last = min(len(self._titles), first + STEPS_BEFORE + STEPS_AFTER + 1)
         lines = [
-            Text(f"{number + 1:>3} {state:<8} {self._titles[number]}", style=STYLES[state], overflow="ellipsis")
+            Text(
+                f"{self._numbers[number]:>3} {state:<8} {self._titles[number]}",
+                style=STYLES[state],
+                overflow="ellipsis",
+            )
             for number, state in enumerate(self._states[first:last], first)
         ]
         if first:
@@ -204,7 +209,7 @@ class LiveReporter(Reporter):
         total = format_clock_with_hours(now - self._start_time)
         yield (
             "now",
-            f"step {number + 1} of {len(self._titles)}{elapsed}; {total} in total",
+            f"step {self._plan.format_position(number + 1, ' of ')}{elapsed}; {total} in total",
         )
         waiting = self._waiting or (self._done_when[number] if running and number < len(self._done_when) else "")
         yield "waiting", waiting

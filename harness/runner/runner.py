@@ -112,6 +112,8 @@ class Progress:
     """The symptom of the problem that a ``waiting`` event reports, if it has one."""
     reply: Reply | None = None
     """The reply of the step's action, in a ``done`` event."""
+    label: str = ""
+    """The step's place in the reviewed plan, such as ``12/37``, if this run has only the rest of that plan."""
 
 
 ProgressCallback = Callable[[Progress], None]
@@ -259,7 +261,12 @@ class Runner:
             raise Refused(f"{first.id}: {first.seen}{more}", why=first.why, todo=first.one_line_fix)
         started = self._executor.now()
         takeover = {"handover": check.as_dict()} if (check := self._plan.takeover) is not None else {}
-        self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **takeover)
+        numbering = {}
+        if self._plan.reviewed is not None:
+            numbering = {"reviewed_numbers": self._plan.step_numbers, "reviewed_steps": len(self._plan.reviewed.steps)}
+        self._write_journal(
+            "run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **takeover, **numbering
+        )
         try:
             for number, step in enumerate(self._plan.steps, start=1):
                 self._run_step(number, step)
@@ -272,7 +279,7 @@ class Runner:
             self._timers.restore()
             why = self._explain_unsafe_stop()
             self._write_journal("interrupted", after=len(self._outcomes), safe=not why)
-            seen = f"stopped after step {len(self._outcomes)} of {len(self._plan.steps)}"
+            seen = f"stopped after step {self._plan.format_position(len(self._outcomes), ' of ')}"
             raise Interrupted(seen, why=why, todo=self._resume_advice()) from None
         except OvnswapError as error:
             if isinstance(error, CommandFailed):
@@ -407,7 +414,7 @@ class Runner:
             why = "nothing was changed"
         elif hazard := find_list_hazard(view):  # A control may stop the run anywhere, such as to start a rollback.
             why = hazard.value
-        seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
+        seen = f"stopped after step {self._plan.format_position(number - 1, ' of ')}: {reason}"
         return StoppedSafe(seen, why=why, todo=self._resume_advice())
 
     def _stop_if_requested(self, number: int, step: Step, view: ClusterView, *, is_ready: bool) -> None:
@@ -625,7 +632,20 @@ class Runner:
         reply: Reply | None = None,
     ) -> None:
         if (watch := self._watch_action if kind == "acting" else self._watch) is not None:
-            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text, symptom, reply=reply))
+            label = "" if self._plan.reviewed is None else self._plan.format_position(number)
+            watch(
+                Progress(
+                    kind,
+                    number,
+                    len(self._plan.steps),
+                    step,
+                    self._executor.now(),
+                    text,
+                    symptom,
+                    reply=reply,
+                    label=label,
+                )
+            )
 
 
 def procedure_option(procedure: str) -> str:

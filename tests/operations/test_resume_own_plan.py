@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 from examples.runbooks import replacement
 from harness import resumable, scenario
 from harness.errors import ExitCode
+from harness.operations import journals
 from harness.procedures import steps
 from tests.support.cli import ovnswap
 from tests.support.operations.operators import LEASE
@@ -82,7 +84,7 @@ def test_resume_on_other_machine_runs_rest_of_reviewed_plan(operators, log, unti
 
     assert "HANDOVER" not in output
     total = len(reviewed["steps"])
-    assert f"with its steps {finished + 1}-{total}, numbered 1-{total - finished} below" in output
+    assert f"with steps {finished + 1}-{total} " in output
     assert read_plan(operators)["steps"] == reviewed["steps"][finished:]
     assert {(item["procedure"], item["digest"]) for item in read_runs(operators)} == {(PROCEDURE, reviewed["digest"])}
     assert log.read_text().split() == ["silence", "inventory", "unsilence"]
@@ -99,6 +101,23 @@ def test_resume_after_abort_and_kill_repeats_only_undone_commands(operators, log
 
     assert read_runs(operators)[-1]["digest"] == reviewed["digest"]
     assert log.read_text().split() == ["silence", "unsilence", "silence", "inventory", "unsilence"]
+
+
+def test_resumed_run_keeps_reviewed_step_numbers(operators):
+    reviewed, finished = stop(operators, "8")
+    total, until = len(reviewed["steps"]), finished + 2
+    assert "no such step" in run(operators, "resume", *OPTIONS, "--until", "2", code=ExitCode.USAGE)
+
+    output = run(operators, "resume", *OPTIONS, "--until", str(until), code=ExitCode.STOPPED_SAFE)
+
+    assert f"step {total}: " in output  # The cleanup command.
+    assert f"] {finished + 1}/{total} " in output
+    assert f"stopped after step {until} of {total}" in output
+    record = read_runs(operators)[-1]
+    assert record["step"].startswith(f"{until}/{total} ")
+    journal = Path(record["journal"])
+    assert journals.last_record(read_events(operators), journal).step == f"{until}/{total}"
+    assert re.search(rf" {until} +(done|skipped) ", ovnswap("history", str(journal)).stdout)
 
 
 def test_saved_plan_resumes_as_itself(operators, tmp_path):

@@ -56,18 +56,6 @@ def continue_reviewed_plan(
     return replace(remaining, checks=tuple(filter(applies_to_other_steps, reference.checks)))
 
 
-def find_reviewed_numbers(remaining: Plan, reviewed: Plan) -> list[int]:
-    """Return the number that each of the ``remaining`` steps has in the ``reviewed`` plan."""
-    # Titles repeat. Match from the end, because only a step that must run again precedes a finished one.
-    unmatched = [step.title for step in remaining.steps]
-    numbers: list[int] = []
-    for number in range(len(reviewed.steps), 0, -1):
-        if unmatched and unmatched[-1] == reviewed.steps[number - 1].title:
-            unmatched.pop()
-            numbers.insert(0, number)
-    return numbers
-
-
 def label_replacement(plan: Plan, reason: str = "") -> Plan:
     """Return ``plan`` under the name of its real procedure. ``reason`` says why it replaces a reviewed plan."""
     takeover = plan.takeover
