@@ -210,7 +210,7 @@ class _Walkthrough:
 
         def note(number: int, step: Step) -> None:
             started.append((number, step))
-            lock.current_step = f"{number}/{len(plan.steps)} {step.title}"
+            lock.current_step = f"{plan.format_position(min(number, len(plan.steps)))} {step.title}"
             own_steps.finish(number - 1)
             if (isinstance(step, RunCommand) or not step.read_only) and not is_recorded():
                 lock.save_record(own_steps.update(record))
@@ -223,7 +223,7 @@ class _Walkthrough:
                 number, step = started[-1]
                 done = number > len(plan.steps)
                 safe = done or self._safe_points[number - 1]
-                step_label = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
+                step_label = f"{plan.format_position(min(number, len(plan.steps)))} {step.title}"
                 state, message = (DONE, "") if done else (STOPPED, "the operator quit the guide")
                 if done and (error := own_steps.check_end(self.locked.executor.view())):
                     state, message = STOPPED, error.seen
@@ -246,7 +246,7 @@ class _Walkthrough:
         """Prompt until the step is done or skipped. Return False if the operator quits."""
         view, files = self.read_cluster()
         if step.satisfied(view) if step.unseen else not self._find_pending(plan, step, view, files):
-            print_message(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
+            print_message(f"{plan.format_position(number)} is done: {clean(step.title)}")
             return True
         show = partial(_show_step, holds_lock=self.locked is not None, is_safe_point=self._safe_points[number])
         has_shown_commands = show(plan, number, view, files)
@@ -434,7 +434,7 @@ def _format_step(
     tolerance = format_tolerance(impact.during)
     starts_phase = number == 1 or phases[number - 2] is not phase
     lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if starts_phase else [])]
-    lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
+    lines += [f"step {plan.format_position(number, ' of ')}: {clean(step.title)}"]
     lines += _format_commands(step, view, problem, holds_lock=holds_lock)
     lines += [
         f"  done when: {clean(step.done_when(view))}",
