@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, run_record
 from harness.cluster.client_history import History
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.file_checks import find_members_without_file, with_missing_files
 from harness.cluster.problems import HealthProblem, Symptom
@@ -62,6 +63,9 @@ GAME_DAY_FAULTS = (
 """The faults from which a game day's surprise fault is chosen. The lab does not revert them automatically."""
 
 NO_PLAN = Plan("practice", "practice", None, None, ())
+
+type RunDescriber = Callable[[Sequence[run_record.RunRecord], ClusterView, FileInspector], IncompleteChange | None]
+"""The rule by which ``ovnswap status`` describes a stopped run. It belongs to a package that this one cannot import."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +167,7 @@ class PracticeSession:
         annotations = (lease["metadata"].get("annotations") or {}) if lease is not None else {}
         return run_record.load(annotations.get(run_record.ANNOTATION, ""))
 
-    def status(self, _asked: Any = None) -> Any:
+    def status(self, describe_stopped_run: RunDescriber) -> Any:
         """Return the output lines of ``ovnswap lab status``."""
         with self._lock:
             view = self._monitored.view()
@@ -175,10 +179,14 @@ class PracticeSession:
         history = self._client.history()
         last = {db: ([history.started, *history.acknowledgement_times(db)])[-1] for db in DATABASES}
         writes = ", ".join(f"{db} {history.stopped - at:.0f} s ago" for db, at in last.items())
-        record, change = run_record.unfinished(self._read_run_records()), None
+        runs = self._read_run_records()
+        record = run_record.unfinished(runs)
+        change: IncompleteChange | None
         if record is not None and record.state == run_record.RUNNING:
             seen = clean(f"{record.description}, by {record.who}" + f", at step {record.step}" * bool(record.step))
             change = IncompleteChange(seen, "wait for the run to finish, or if it has died: ovnswap status", live=True)
+        else:
+            change = describe_stopped_run(run_record.close_unchanged_runs(runs), view, self._cluster.files)
         lines = status_lines(build_status_report(view, files, change))
         tolerance = f"{TOLERANCE} of nb/sb: {format_margins(self._margins)}"
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {tolerance}"]}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
@@ -43,6 +44,13 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             prefix + holder.describe(), "wait for the run, or stop it at its next safe point: ovnswap abort", live=True
         )
+    return describe_unfinished_run(runs, view, executor.files)
+
+
+def describe_unfinished_run(
+    runs: Sequence[RunRecord], view: ClusterView, inspect_files: FileInspector
+) -> IncompleteChange | None:
+    """Return the open run among ``runs``, or None. No run may hold the lock."""
     record = run_record.unfinished(runs)
     if record is None:
         return None
@@ -52,7 +60,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
-    view, read_files = with_backups(view, runs), cache(executor.files)
+    view, read_files = with_backups(view, runs), cache(inspect_files)
     if classify_run(record, view, read_files) is not RunState.OPEN:
         return None
     if (restore := find_unfinished_restore(view)) is not None:

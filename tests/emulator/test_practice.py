@@ -20,6 +20,7 @@ from harness.emulator.nodes.backends import prepare
 from harness.emulator.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.operations.incomplete_change import describe_unfinished_run
 from harness.report.page import render
 from tests.support.cli import error_message, ovnswap, start_process
 from tests.support.lab.session import Lab
@@ -144,7 +145,10 @@ def test_same_seed_selects_same_surprise_fault(cluster: SimulatedExecutor) -> No
 
 def test_lab_client_can_query_status_and_inject_faults(lab: Lab) -> None:
     practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
-    lab.server.lab_endpoints |= {"status": practice.status, "fault": practice.inject_fault}
+    lab.server.lab_endpoints |= {
+        "status": lambda _request: practice.status(describe_unfinished_run),
+        "fault": practice.inject_fault,
+    }
     folder = running_labs.find_running_lab({})
     assert folder == lab.folder
     assert re.match(r"client: .*\bnb \d", running_labs.send_request(folder, "status", {})["lines"][-1])
@@ -160,7 +164,9 @@ def test_lab_status_is_not_positive_while_file_is_missing_or_port_is_blocked(lab
     practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
 
     def is_safe() -> bool:
-        return lab.server.call_between_requests(practice.status)["lines"][0].startswith("safe to work")
+        return lab.server.call_between_requests(lambda: practice.status(describe_unfinished_run))["lines"][
+            0
+        ].startswith("safe to work")
 
     pod = lab.server.call_between_requests(lab.cluster.view).central_pod(node).name
     in_pod = f"kubectl -n kube-system exec {pod} -c ovn-central --"
@@ -178,9 +184,9 @@ def test_lab_status_shows_recorded_run(lab: Lab) -> None:
     metadata = {"name": "ovnswap", "namespace": "kube-system", "annotations": {"ovnswap/runs": runs}}
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}}
     lab.server.call_between_requests(lambda: lab.cluster.kube.store.put(lease))
-    first, *_ = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock).status())[
-        "lines"
-    ]
+    first, *_ = lab.server.call_between_requests(
+        lambda: PracticeSession(lab.cluster, lab.server.clock).status(describe_unfinished_run)
+    )["lines"]
     assert "remove m2, by ann, at step 27/31" in first
 
 

@@ -12,8 +12,11 @@ import pytest
 
 from examples.runbooks import replacement
 from harness import resumable, scenario
+from harness.emulator.clock import LabClock
+from harness.emulator.practice import PracticeSession
 from harness.errors import ExitCode
 from harness.operations import journals
+from harness.operations.incomplete_change import describe_unfinished_run
 from harness.procedures import steps
 from tests.support.cli import ovnswap
 from tests.support.operations.operators import LEASE
@@ -118,6 +121,20 @@ def test_resumed_run_keeps_reviewed_step_numbers(operators):
     journal = Path(record["journal"])
     assert journals.last_record(read_events(operators), journal).step == f"{until}/{total}"
     assert re.search(rf" {until} +(done|skipped) ", ovnswap("history", str(journal)).stdout)
+
+
+def test_lab_status_advises_resume_only_while_run_is_stopped(operators):
+    def read_lab_status():
+        session = PracticeSession(operators.lab, LabClock(operators.lab))
+        return " ".join(" ".join(session.status(describe_unfinished_run)["lines"]).split())
+
+    stop(operators, "8")
+    assert read_runs(operators)[-1]["run_id"] in read_lab_status()
+    assert f"ovnswap resume --procedure {PROCEDURE}" in read_lab_status()
+
+    run(operators, "resume", *OPTIONS)
+
+    assert "ovnswap resume" not in read_lab_status()
 
 
 def test_saved_plan_resumes_as_itself(operators, tmp_path):

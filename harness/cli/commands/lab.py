@@ -41,6 +41,7 @@ lazy from harness.emulator.protocols import LabCluster
 lazy from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 lazy from harness.emulator.workspace import create_marker, terminate_descendants
 lazy from harness.executor import LabExecutor
+lazy from harness.operations.incomplete_change import describe_unfinished_run
 lazy from harness.report.layout import wrap_text
 lazy from harness.report.page import render
 lazy from harness.report.rehearsal.lab import UNCOPIED_LABEL, describe_uncopied
@@ -289,7 +290,7 @@ def _run_practice_session(
     with closing(ApiServer(lab, speed)) as server, workspace.state_directory(server) as folder:
         session = server.call_between_requests(lambda: practice.PracticeSession(lab, server.clock))
         server.lab_endpoints |= {
-            "status": session.status,
+            "status": lambda _request: session.status(describe_unfinished_run),
             "fault": session.inject_fault,
             "event": session.infrastructure.handle_request,
         }
