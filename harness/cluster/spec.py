@@ -13,6 +13,7 @@ from harness.cluster.client_lists import find_deferred
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.tls import find_real_tls
+from harness.cluster.view import OmittedWorkers
 from harness.errors import BadInput
 
 FIRST_ADDRESS_OCTET = 3
@@ -120,6 +121,8 @@ class ClusterSpec:
     has_tls: bool | None = field(default=None, repr=False)
     uncopied_problems: tuple[tuple[str, str], ...] = field(default=(), repr=False, compare=False)
     """The ID and description of each problem of the copied cluster that this lab lacks. Only reports use them."""
+    omitted_workers: OmittedWorkers | None = field(default=None, repr=False)
+    """The workers of the copied cluster that are not in ``nodes``. See :mod:`harness.rehearsal.workers`."""
 
     def with_default_versions(self, versions: Versions) -> ClusterSpec:
         """Return this specification with ``versions``, unless it was created with versions of its own."""

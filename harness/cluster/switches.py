@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from harness.cluster.addresses import is_ip
-from harness.cluster.view import Node, Pod, Workload
+from harness.cluster.view import Node, OmittedWorkers, Pod, Workload
 
 SWITCH_APPS = ("ovs", "ovs-dpdk")
 """The ``app`` labels of the pods that run a node's switch."""
@@ -90,9 +90,11 @@ class RestartCounter:
     """A counter of switch restarts. It receives either every pod event or the result of every poll.
 
     A switch is ignored while its node is down or its pod has failed, because a restart then interrupts nothing.
+    In the totals, each restart on the stand-in of ``omitted`` also counts for each omitted worker.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, omitted: OmittedWorkers | None = None) -> None:
+        self._weights = {} if omitted is None else {omitted.stand_in: 1 + len(omitted.nodes)}
         self._serving: dict[Switch, str] = {}
         self._previous: dict[Switch, Sequence[SwitchPod]] = {}
         self._restarting: set[Switch] = set()
@@ -132,15 +134,16 @@ class RestartCounter:
         serving = self._serving.get(switch)
         if serving is not None and serving not in ready:
             del self._serving[switch]
+            weight = self._weights.get(switch.node, 1)
             if ready and self._has_surged(switch, serving, ready[0], pods):
-                self._with_handover += 1
+                self._with_handover += weight
             elif ready:
                 self.has_gap = True
             elif serving in active:  # The pod has failed, but was not deleted.
                 self._restarting.discard(switch)
             else:
-                self._without_handover += 1
-                self._skipped_handovers += surges
+                self._without_handover += weight
+                self._skipped_handovers += weight if surges else 0
                 self._restarting.add(switch)
         if ready:
             self._serving.setdefault(switch, ready[0])

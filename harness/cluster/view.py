@@ -504,6 +504,14 @@ class Remark(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class OmittedWorkers:
+    """The (name, address) of each worker that a lab does not simulate, and the worker that stands for them."""
+
+    nodes: tuple[tuple[str, str], ...]
+    stand_in: str
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterView:
     """The state of a cluster at one point in time: its nodes, pods and workloads, and the status of each server.
 
@@ -537,6 +545,7 @@ class ClusterView:
             procedure then returns a plan instead of raising ``NothingToDo``.
         lab_reports: The responses that only a lab can get, from the servers whose kubelet it has stopped. The
             properties use them. A procedure must not, because a real cluster never has any.
+        omitted_workers: The workers that a lab does not simulate. The other fields do not include them.
     """
 
     at: float
@@ -566,6 +575,7 @@ class ClusterView:
     unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)
     has_final_steps: bool = field(default=False, repr=False, compare=False, kw_only=True)
     lab_reports: tuple[Report, ...] = field(default=(), repr=False, compare=False, kw_only=True)
+    omitted_workers: OmittedWorkers | None = field(default=None, repr=False, compare=False, kw_only=True)
     _status_cache: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

@@ -33,6 +33,7 @@ from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
 from harness.cluster.rollouts import mark_pods_behind
 from harness.cluster.runs.commands import CommandRunner
 from harness.cluster.runs.lab_state import CheckerAction, PodStop
+from harness.cluster.view import OmittedWorkers
 from harness.errors import Inconclusive, StepFailed, WaitTimeout
 from harness.executor import Reply, Timing
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Backend, Object, ObjectApi
@@ -374,7 +375,11 @@ class ClusterExecutor(Backend, ABC):
             reports=self.ask(objects.central),
             versions=self.versions,
             lab_reports=self._query_without_kubelet(),
+            omitted_workers=self._find_omitted_workers(),
         )
+
+    def _find_omitted_workers(self) -> OmittedWorkers | None:
+        return None
 
     def _query_without_kubelet(self) -> tuple[Report, ...]:
         """Query the servers on the nodes whose kubelet a fault has stopped. Only a lab can do this."""

@@ -27,6 +27,7 @@ from harness.cluster.runs.commands import CommandLog
 from harness.cluster.runs.lab_state import CheckerAction, PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.switches import OVS_APP, SwitchReader
+from harness.cluster.view import OmittedWorkers
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
 from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
@@ -160,6 +161,9 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
         nodes = [node for node in self.machines.hosts if self.kube.is_kubelet_stopped(node)]
         return tuple([self.query_server(database, node) for node in nodes for database in DATABASES])
 
+    def _find_omitted_workers(self) -> OmittedWorkers | None:
+        return self.spec.omitted_workers
+
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
         errors = {node.address: self.kube.find_kubelet_error(node.name) for node in nodes}
         probes = []
@@ -269,7 +273,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     def watch_switches(self) -> SwitchReader:
         """Return a reader for the restarts of ovs-ovn pods from now on."""
         with self.guard():
-            return SwitchWatch(self.kube).counter.read
+            return SwitchWatch(self.kube, self.spec.omitted_workers).counter.read
 
     def client(self) -> Client:
         return self._client

@@ -31,7 +31,7 @@ from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.planning.validation import find_permanent_refusals
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
-from harness.rehearsal import rebind
+from harness.rehearsal import rebind, workers
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
@@ -179,7 +179,9 @@ class Subject:
         """
         if (variant, seed) not in self._plan_cache:
             blank = Case(_PLACEHOLDER_REQUEST, variant.spec, seed=seed, moved=variant.has_moved_leader)
-            with closing(open_lab(blank)) as lab:
+            # A runbook can name any worker, but the gate selects the nodes of a plan.
+            spec = workers.omit_workers(blank.spec) if self.is_plan else blank.spec
+            with closing(open_lab(replace(blank, spec=spec))) as lab:
                 view = lab.view()
                 node = self.node if self.is_cluster_specific and variant.base.nodes else find_target_node(variant, view)
                 if self.example_cluster is not None and variant.base == self.example_cluster.spec:

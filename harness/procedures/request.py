@@ -11,6 +11,7 @@ from harness.cluster import CENTRAL, ClusterView, Database, NodeFiles
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.client_lists import DEFER_OPTION
 from harness.cluster.database_copy import FileInspector, inspect_nodes
+from harness.cluster.omitted_workers import count_omitted_pods, list_omitted_objects
 from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
@@ -237,6 +238,8 @@ def build_plan(request: PlanRequest, view: ClusterView, look: FileInspector) -> 
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
+    # The built-in procedures only count the workers, but a user's function may also iterate over them.
+    view = count_omitted_pods(view) if request.function is None else list_omitted_objects(view)
     plan = _select_plan(request, view, look)
     # A fixed plan is only simulated, and is returned unchanged.
     return plan if plan is request.given else add_installer_notes(view, plan)

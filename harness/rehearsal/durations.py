@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster.omitted_workers import count_omitted_pods
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.running_releases import select_lab_versions
 from harness.cluster.sizes import DatabaseSizes, database_sizes
@@ -73,6 +74,7 @@ def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     """
     if plan.refusals:
         return UNKNOWN_DURATIONS
+    view = count_omitted_pods(view)
     return replace(_simulate(plan, view), switches=forecast_switch_restarts(plan.steps, view))
 
 

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
+from functools import lru_cache
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.errors import WaitTimeout
+from harness.errors import OvnswapError, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
+from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
+from harness.rehearsal import workers
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape
@@ -40,13 +44,38 @@ def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabE
     Raises the errors of :func:`harness.executors.create`, and :class:`harness.errors.WaitTimeout` if the lab does
     not settle.
     """
-    lab = executors.create(backend, case.spec, tape=tape if tape is not None else case.tape())
+    return _open_lab(case, select_lab_spec(case), backend, tape)
+
+
+def select_lab_spec(case: Case) -> ClusterSpec:
+    """Return the cluster of ``case`` without the workers that cannot affect its verdict."""
+    # Only steps show what a procedure depends on. A text can query all nodes, or set a timeout for ovs-ovn's rollout.
+    runs_text = case.export is not None or case.request.procedure == ProcedureName.SCRIPT
+    if runs_text or case.mutation or not workers.has_many_workers(case.spec):
+        return case.spec
+    return _omit_unneeded_workers(case.request, case.spec, workers.list_named_nodes(case))
+
+
+@lru_cache(maxsize=64)
+def _omit_unneeded_workers(request: PlanRequest, spec: ClusterSpec, named: frozenset[str]) -> ClusterSpec:
+    try:
+        with closing(_open_lab(Case(request, spec), workers.omit_workers(spec, named), "sim", None)) as lab:
+            plan = build_plan(request, lab.view(), lab.files)
+    except OvnswapError, WaitTimeout:
+        return spec  # The caller gets the same error, for the whole cluster.
+    if workers.needs_all_workers(plan.steps):
+        return spec
+    return workers.omit_workers(spec, named | workers.list_plan_words(plan))
+
+
+def _open_lab(case: Case, spec: ClusterSpec, backend: str, tape: Tape | None) -> LabExecutor:
+    lab = executors.create(backend, spec, tape=tape if tape is not None else case.tape())
     try:
         if case.moved:
             transfer_initial_leadership(lab)
         else:
             _await_leader_labels(lab)
-        apply_initial_faults(lab, case.spec)
+        apply_initial_faults(lab, spec)
     except BaseException:
         lab.close()
         raise
