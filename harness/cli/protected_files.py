@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from harness.errors import BadInput
+from harness.util.decoding import preview_text
 from harness.util.files import MIB, read_bounded
 lazy from harness.cli.suggestions import ARGUMENTS_KEY
 
@@ -22,7 +23,7 @@ _NAME_METAVARS = ("NAME", "NODE", "OLD", "NEW", "UID", "STEP", "[ID]")
 Every other text or path parameter counts as an input, so a new option is protected by default.
 """
 
-_KUBECONFIG_LINE = re.compile(rb"""^(kind: *["']?Config["']?|(contexts|users):( *\[.*)?)\s*(#.*)?$""", re.MULTILINE)
+_KUBECONFIG_LINE = re.compile(r"""^(kind: *["']?Config["']?|(contexts|users):( *\[.*)?)\s*(#.*)?$""", re.MULTILINE)
 
 
 def check_not_protected(path: Path, *, ignored_parameters: tuple[str, ...] = ()) -> None:
@@ -92,14 +93,14 @@ def _is_manifest(path: Path) -> bool:
     """Check for Kubernetes objects, because the ``--manifests`` directory may also contain earlier reports."""
     if path.suffix not in (".yaml", ".yml", ".json") or not os.path.isfile(path):
         return False
-    return re.search(rb'\bmetadata"? *:', _read_if_possible(path)) is not None
+    return re.search(r'\bmetadata"? *:', _read_if_possible(path)) is not None
 
 
-def _read_if_possible(path: Path) -> bytes:
+def _read_if_possible(path: Path) -> str:
     try:
-        return read_bounded(path, 64 * MIB, "a configuration file")
+        return preview_text(read_bounded(path, 64 * MIB, "a configuration file"))
     except OSError, BadInput:
-        return b""
+        return ""
 
 
 def _list_paths_in(value: str) -> Iterator[Path]:

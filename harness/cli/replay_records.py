@@ -27,6 +27,7 @@ from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
+from harness.util.decoding import decode_text
 from harness.util.files import MIB, read_bounded
 from harness.util.typed_json import Conversion, TypedJson
 lazy from harness.cli.output import print_message, write_atomically
@@ -197,7 +198,7 @@ def _read_runs(path: Path) -> dict[str, Any]:
     except OSError as error:
         raise BadInput(f"cannot read {path}: {error.strerror}", todo="check its permissions") from None
     with parsing_file(str(path)):
-        data = json.loads(content)
+        data = json.loads(decode_text(content, str(path)))
         if data["format"] != FORMAT_VERSION:
             raise BadInput(f"{path} has an unsupported format version", todo="upgrade ovnswap")
         return {_JSON.decode(str, run["id"]): run for run in data["runs"]}

@@ -35,6 +35,7 @@ from harness.runbooks.unreached import (
     find_changing_commands,
     find_effects,
 )
+from harness.util.decoding import decode_text
 
 MAX_CHANGES = 999
 """The number of cluster changes after which a program is terminated when it runs on a broken cluster.
@@ -112,7 +113,7 @@ def check_branches(
     If the first run already changed the cluster, lint and the gate have evaluated the program's main path. In that
     case, only destructive commands are checked.
     """
-    text = data.decode(errors="replace")
+    text = decode_text(data, str(path))
     rollbacks = tuple(report_helm_rollbacks(path, text)) if any(run.has_changed_members for run in runs[:1]) else ()
     pending = [] if is_export(data) else find_changing_commands(path, text, arguments)
     pending = [command for command in pending if not any(_has_run(command, run) for run in runs)]

@@ -28,13 +28,15 @@ from harness.runbooks.formats.source_file import (
     find_called_files,
     is_program,
     is_saved_plan,
+    preview_file,
     read_file_start,
-    read_script,
 )
 from harness.shell.cmdline.detect import reaches_cluster
+from harness.util.decoding import UndecodableFile, decode_text, preview_text
 
 UNREADABLE_DOCUMENTS = (".doc", ".docx", ".odt", ".pdf")
 """Binary formats that may contain a runbook."""
+_TEXT_DOCUMENTS = (".adoc", ".htm", ".html", ".markdown", ".md", ".rst", ".txt")
 IMAGE_EXTENSIONS = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 
 
@@ -180,6 +182,10 @@ def _list_subjects(name: str, on_message: Callable[[str], None], *, is_imported:
     except NotARunbook:
         if not _calls_cluster_commands(path, content):
             return skip("it has no commands that change a cluster")
+    except UndecodableFile:
+        # A document or script in UTF-16 without a byte order mark also has NUL characters.
+        if "\0" in preview_text(content) and path.suffix.lower() not in _TEXT_DOCUMENTS and not is_program(name):
+            return skip("it is a binary file")
     except BadInput:
         pass  # The gate either runs the file as a program or reports the problem.
     return [name]
@@ -203,7 +209,7 @@ def _is_damaged_plan(path: Path, content: bytes) -> bool:
 
 def _calls_cluster_commands(path: Path, content: bytes) -> bool:
     """Return whether a program without cluster commands of its own refers to a file that has some."""
-    text = content.decode(errors="replace")
+    text = decode_text(content, str(path))
     return bool(runbook.suggest_sandbox(str(path), text)) and any(
         map(reaches_cluster, find_called_files(path, text)[1].values())
     )
@@ -296,10 +302,10 @@ class FileReaders:
 
 def _read_references(name: str) -> _Reader | None:
     try:
-        text = read_script(Path(name))
+        text = preview_file(Path(name))
         if "\0" in text:
             return None
-        paths, texts = find_called_files(Path(name), text)
+        paths, texts = find_called_files(Path(name), text, read=preview_file)
     except BadInput, OSError:
         return None  # The gate cannot run such a file either, and reports that if the file itself has changed.
     return _Reader(name, tuple(paths.values()), "\n".join([text, *texts.values()]))

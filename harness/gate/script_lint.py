@@ -50,6 +50,7 @@ from harness.runbooks.lint.rules import NOT_TRIED, WILL_FAIL, build_line_finding
 from harness.runbooks.runbook import Runbook, RunbookStep
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP
+from harness.util.decoding import decode_text
 from harness.util.progress import Notify, discard
 
 LATENT_RULES = ("FILES-EARLY", "FIRST-MOVED", "LABEL-RETURNS", "NEW-FIRST")
@@ -344,7 +345,7 @@ def check_missing_timeout(subject: Subject, asked: RecordedRequest) -> LintFindi
     Return None if the command runs under ``timeout``. Such a wait does not harm the cluster, but the operator has to
     interrupt it.
     """
-    lines = [] if asked.file else subject.data.decode(errors="replace").splitlines()
+    lines = [] if asked.file else decode_text(subject.data, subject.file).splitlines()
     text = lines[asked.line - 1].strip() if 0 < asked.line <= len(lines) else asked.typed
     fix = (
         "add --timeout=600s"

@@ -36,6 +36,7 @@ from harness.runbooks.player import READING_SECONDS
 from harness.runbooks.runbook import RunbookProblem
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.runbooks.tracer import find_script_branches
+from harness.util.decoding import decode_text
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
@@ -155,7 +156,7 @@ class Script:
         Return the script to use for all further runs, the run to evaluate, and the result of the check, if any.
         """
         first = self.run(case, stopped)
-        text = (self.data or read_bytes(self.path)).decode(errors="replace")
+        text = decode_text(self.data or read_bytes(self.path), str(self.path))
         is_shell_script = interpreter_command(self.path, text)[:1] in (["bash"], ["sh"])
         if is_shell_script and self.home is not None:
             return self, first, HAS_PLACEHOLDERS

@@ -356,11 +356,6 @@ def _find_server_error(text: Text) -> tuple[InputLocation, str]:
     if (error := classify_error(shown)) is not None:
         return InputLocation(text.name, error.line_number), error.line
     problem = f"no cluster information found in {text.name}"
-    if "\0" in text.content:
-        todo = (
-            f"if it is an archive, extract it (tar xf, gunzip, unzip) and pass the text files; otherwise {PASTE_ADVICE}"
-        )
-        raise BadInput(problem, why="it is a binary file", todo=todo)
     if is_cluster_file(text.content):
         todo = "fix the error that collect.sh printed, then run it again"
         why = "collect.sh exited before it saved any data"

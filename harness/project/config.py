@@ -21,7 +21,7 @@ from harness.project.find import CONFIG_FILE
 from harness.project.procedure_modules import parse_module
 from harness.runbooks.stated_nodes import NODE_NAME_PATTERN, parse_new_nodes
 from harness.runbooks.stub_rules import parse_stubs
-from harness.util.terminal_text import decode_lenient
+from harness.util.decoding import decode_text
 
 MAX_CONFIG_BYTES = 1 << 20
 MAX_MEMBERS = 9
@@ -171,7 +171,7 @@ def _read_toml(path: Path, name: str) -> dict[str, Any]:
     if len(content) > MAX_CONFIG_BYTES:
         raise BadInput(f"{name} is larger than {MAX_CONFIG_BYTES >> 20} MiB", todo="check that it is the right file")
     try:
-        return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_lenient(content)))
+        return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_text(content, name)))
     except (ValueError, RecursionError) as error:
         todo = 'put releases, paths and the names of procedures in quotes, as in kube-ovn = "v1.16.2"'
         raise BadInput(f"{name} is not valid TOML", why=str(error)[:200], todo=todo) from None

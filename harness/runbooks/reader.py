@@ -47,6 +47,7 @@ from harness.runbooks.unreached import (
 )
 from harness.shell.cmdline import detect
 from harness.shell.cmdline.arguments import APPLIES_CHANGE
+from harness.util.decoding import decode_text
 
 UNKNOWN_PURPOSE_REASON = "ovnswap cannot determine which kind of procedure this is"
 """The reason for rejecting a file without a kick, label or restart. Only a run can show what it does."""
@@ -224,7 +225,7 @@ def infer_clusters(data: bytes, name: str, verb: str = "") -> list[InferredClust
 def extract_procedure(data: bytes, name: str, verb: str) -> bytes:
     """Return only the part of a runbook that performs the operation ``verb``, preserving its line numbers."""
     lines, starts = (
-        data.splitlines(keepends=True),
+        decode_text(data, name).encode().splitlines(keepends=True),
         [(inferred.line, inferred.verb) for inferred in infer_clusters(data, name, verb)],
     )
     for (start, procedure_verb), (end, _) in pairwise([*starts, (len(lines) + 1, "")]):

@@ -13,7 +13,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from harness.errors import BadInput
-from harness.util.terminal_text import decode_lenient
+from harness.util.decoding import decode_text, sanitize_quoted_output
 
 MAX_INPUT_BYTES = 256 * 1024 * 1024
 """The maximum input size in bytes, about the JSON of 30,000 pods. A larger file is most likely the wrong one."""
@@ -32,7 +32,7 @@ class TextFiles:
     def read(self, path: str, option: str) -> str:
         """Return the text of ``path``, where ``-`` means stdin. ``option`` is the option that named it, or "".
 
-        Raise :class:`BadInput` if the file is unreadable, too large or empty.
+        Raise :class:`BadInput` if the file is unreadable, too large, empty or not valid text.
         """
         name = display_name(path)
         option = f"{option} " if option else ""
@@ -57,7 +57,7 @@ class TextFiles:
             )
         if not data.strip():
             raise BadInput(f"{option}{name} is empty", todo="check the command that created it")
-        return decode_lenient(data)
+        return decode_text(sanitize_quoted_output(data), f"{option}{name}")
 
 
 def display_name(path: str) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import html
 import re
-from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
 _MARKERS = str.maketrans("\ue000\ue001\ue002\ue003", "<> $")
 """The private-use characters that stand for ``<``, ``>``, a space and ``$`` while a runbook is parsed."""
@@ -149,36 +148,3 @@ def _apply_escape_sequence(row: list[str], column: int, final: str, numbers: str
         column = max(count, 1) - 1
         row += [" "] * (column - len(row))
     return column
-
-
-# -- text encodings used by shells and editors -------------------------------------------------------------------------
-
-
-def decode_text(data: bytes) -> str:
-    """Decode UTF-8 with an optional byte order mark, or UTF-16 with one. Raise UnicodeDecodeError otherwise.
-
-    The ``>`` operator of Windows PowerShell writes UTF-16 (see about_Character_Encoding in its documentation).
-    """
-    return data.decode("utf-16" if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
-
-
-def decode_lenient(data: bytes) -> str:
-    """Decode text in an unknown encoding when only its ASCII content matters, such as names, addresses and numbers.
-
-    Data that :func:`decode_text` rejects may use a legacy code page. Its non-ASCII bytes become U+FFFD, so an affected
-    name is rejected instead of being mistaken for another. UTF-16 without a byte order mark is detected by its zero
-    bytes.
-    """
-    try:
-        if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
-            return decode_text(data)
-    except UnicodeDecodeError:
-        return data.decode("utf-16", "replace")
-    sample = data[:400]
-    for name, zeros, others in (("utf-16-le", sample[1::2], sample[::2]), ("utf-16-be", sample[::2], sample[1::2])):
-        if len(zeros) > 1 and zeros.count(0) > 0.8 * len(zeros) and not others.count(0):
-            return data.decode(name, "replace")
-    try:
-        return decode_text(data)
-    except UnicodeDecodeError:
-        return data.removeprefix(BOM_UTF8).decode("ascii", "replace")

@@ -121,7 +121,7 @@ INVALID_INPUTS = [
         'ovn-appctl: cannot connect to "/var/run/ovn/ovnnb_db.ctl" (No such file or directory)\n',
         "returned an error",
     ),
-    (PAGE_PODS, "\x00\x01\x02", "no cluster information found"),
+    (PAGE_PODS, "\x00\x01\x02", "invalid NUL character"),
     (PAGE_PODS, "   \n\n", "is empty"),
     ("", PAGE_NB, "is empty"),
 ]
@@ -153,7 +153,7 @@ def test_status_suggests_extracting_compressed_file(tmp_path: Path) -> None:
 def test_plan_rejects_file_with_invalid_utf8(tmp_path: Path) -> None:
     (tmp_path / "nb").write_bytes(b"1b9a\nName: \xff\xfe")
     result = ovnswap(*REMOVE, "--pods", PODS, "--status", str(tmp_path / "nb"))
-    assert mentions(str(error_of(result, BadInput)), tmp_path / "nb", "'1b9a'")
+    assert mentions(str(error_of(result, BadInput)), f"{tmp_path / 'nb'}:2", "invalid UTF-8")
     assert result.exit_code == ExitCode.USAGE
 
 

@@ -187,6 +187,7 @@ CHANGED = {
     "out.rst": f".. code-block:: bash\n\n   {KICK}\n",
     "tabs.yml": f"- hosts: net1\n\ttasks:\n    - command: {KICK}\n",
     "swap.py": 'import subprocess\nsubprocess.run(["kubectl", "ko", "nb", "kick", "3f0a"])\n',
+    "utf-16-without-mark.md": f"1. {KICK}\n".encode("utf-16-le").decode(),
     "liar.md": f"1. {KICK}\n2. echo not a runbook: or is it\n",
 }
 OTHERS = {
@@ -197,6 +198,7 @@ OTHERS = {
     "inventory.ini": "[masters]\nnet1\n",
     "picture.png": "\x89PNG\r\n\0\0",
     "empty.md": "",
+    "tool.bin": "\x7fELF\0\0kubectl ko nb kick",
 }
 PROCEDURE = """from harness import procedures
 from . import rules

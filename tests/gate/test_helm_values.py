@@ -12,6 +12,7 @@ from harness.errors import ExitCode
 from harness.gate.report.verdict import STORED_VALUES_ASSUMPTION
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX
 from harness.runbooks.execution.script_run import run_script
+from harness.util.decoding import UndecodableFile
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
@@ -128,12 +129,10 @@ def test_lab_uses_values_that_runbook_shows(tmp_path: Path, execution_method: st
 
 
 @pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
-def test_lab_reports_utf_16_values_as_unsupported(tmp_path: Path, execution_method: str) -> None:
-    (refused,) = run_script(
-        write_procedure(tmp_path, "upgrade.sh", f"{V1} -f windows.yaml"), SPEC, execution_method=execution_method
-    ).refused
-    assert "windows.yaml" in refused.what
-    assert refused.changes
+def test_lab_rejects_utf_16_values(tmp_path: Path, execution_method: str) -> None:
+    script = write_procedure(tmp_path, "upgrade.sh", f"{V1} -f windows.yaml")
+    with pytest.raises(UndecodableFile, match=r"windows\.yaml:1: .*UTF-16"):
+        run_script(script, SPEC, execution_method=execution_method)
 
 
 @pytest.mark.parametrize("command", [f"{V1} --set MASTER_NODES=<ips>", f"{V2} --set=masterNodes={{<ip1>,<ip2>}}"])

@@ -1,25 +1,99 @@
-"""Tests for decoding files that were saved in various encodings."""
+"""Tests for decoding users' files: each file is read exactly, or is rejected with its name, the place and the cause."""
 
 from __future__ import annotations
 
+import random
+import re
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
+
 import pytest
 
-from harness.util.terminal_text import decode_lenient
+from harness.util.decoding import UndecodableFile, decode_text, decode_utf8, sanitize_quoted_output
 
-TEXT = "ctl-a 10.44.0.21 m\u00fcde\n" * 3
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
-def test_decode_lenient_detects_unicode_encodings(encoding: str) -> None:
-    assert decode_lenient(TEXT.encode(encoding)) == TEXT
-
-
-@pytest.mark.parametrize("encoding", ["cp1252", "cp1250", "latin-1"])
-def test_decode_lenient_keeps_ascii_of_legacy_code_page(encoding: str) -> None:
-    assert decode_lenient(TEXT.encode(encoding)) == TEXT.replace("\u00fc", "\ufffd")
+TEXT = "ctl-a 10.44.0.21\nm\u00fcde \u5220\u9664\u8282\u70b9\u4e0a\u7684\u6570\u636e\u5e93 \U0001f680\n"
+MARKS = {"utf-8": BOM_UTF8, "utf-16-le": BOM_UTF16_LE, "utf-16-be": BOM_UTF16_BE}
+UTF16 = ["utf-16-le", "utf-16-be"]
+HEADER = b"# ovnswap cluster file, version 1, with end marker\n"
+END = b"# end of ovnswap cluster file\n"
 
 
-def test_decode_lenient_replaces_invalid_byte_instead_of_dropping_it() -> None:
-    """The second byte of a character may look like ASCII. Dropping the first could turn one name into another."""
-    assert decode_lenient("\u30bdctl-a".encode("cp932")) == "\ufffd\\ctl-a"
-    assert decode_lenient(b"") == ""
+def with_mark(text: str, encoding: str) -> bytes:
+    return MARKS[encoding] + text.encode(encoding)
+
+
+@pytest.mark.parametrize("data", [TEXT.encode(), *(with_mark(TEXT, encoding) for encoding in MARKS)])
+def test_decode_text_honors_byte_order_mark(data: bytes) -> None:
+    assert decode_text(data, "a.txt") == TEXT
+
+
+@pytest.mark.parametrize(
+    ("data", "problem"),
+    [
+        (b"one\nm\xfcde\n", "a.txt:2: invalid UTF-8 at byte 5"),
+        (BOM_UTF8 + b"one\nm\xfcde\n", "a.txt:2: invalid UTF-8 at byte 8"),
+        (with_mark("a\nb\n", "utf-16-le") + b"c", "a.txt:3: invalid UTF-16 at byte 10"),
+        (with_mark("a\n", "utf-16-be") + b"\xdc\x00\x00\n", "a.txt:2: invalid UTF-16 at byte 6"),
+        ("one\n".encode("utf-16-le"), "a.txt:1: invalid NUL character"),
+        ("one\n".encode("utf-32"), "a.txt:1: invalid NUL character"),
+        (b"one\n" + "two\n".encode("utf-16-le"), "a.txt:2: invalid NUL character"),
+    ],
+)
+def test_decode_text_names_file_place_and_cause(data: bytes, problem: str) -> None:
+    with pytest.raises(UndecodableFile) as raised:
+        decode_text(data, "a.txt")
+    assert raised.value.seen == problem
+
+
+@pytest.mark.parametrize("encoding", UTF16)
+@pytest.mark.parametrize("appended", ["ok", "$ reboot\n\n", "ERROR 42", "caf\u00e9\n"])
+def test_decode_text_rejects_utf8_at_end_of_utf16(encoding: str, appended: str) -> None:
+    with pytest.raises(UndecodableFile, match=r"a\.txt:3: unreadable text"):
+        decode_text(with_mark(TEXT, encoding) + appended.encode(), "a.txt")
+
+
+@pytest.mark.parametrize("encoding", UTF16)
+def test_decode_text_rejects_utf8_command_inside_utf16(encoding: str) -> None:
+    data = with_mark(TEXT, encoding) + b"$ kubectl drain ctl-a\n" + "done\n".encode(encoding)
+    with pytest.raises(UndecodableFile, match=r"a\.txt:3: unreadable text"):
+        decode_text(data, "a.txt")
+
+
+def test_decode_utf8_keeps_bytes_and_rejects_utf16() -> None:
+    assert decode_utf8(with_mark(TEXT, "utf-8"), "a.sh").encode() == with_mark(TEXT, "utf-8")
+    with pytest.raises(UndecodableFile, match="encoded as UTF-16"):
+        decode_utf8(with_mark(TEXT, "utf-16-le"), "a.sh")
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        b"log: ",
+        b"error: ",
+        b"ovsdb-tool: ",
+        b"2031-05-04T11:22:33Z|00001|",
+        b"from 10.0.0.1 to 10.0.0.2 port 6641: blocked: ",
+        b"-rw-r----- 1 0 0 9 May  4 11:22 ",
+    ],
+)
+def test_only_remote_output_inside_collection_is_sanitized(start: bytes) -> None:
+    line = start + b"\0caf\xc3\n"
+    assert sanitize_quoted_output(HEADER + line + END) == HEADER + start + "caf\ufffd\n".encode() + END
+    for data in (line, line + HEADER + END, HEADER + END + line, HEADER + b"# caf\xe9\n" + END):
+        assert sanitize_quoted_output(data) == data
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_decode_text_never_alters_or_drops_bytes(seed: int) -> None:
+    rng, accepted = random.Random(seed), 0
+    for _ in range(1000):
+        data = bytearray(with_mark(TEXT, rng.choice(list(MARKS))) if rng.random() < 0.75 else TEXT.encode())
+        start = rng.randrange(len(data) + 1)
+        data[start : start + rng.randrange(3)] = rng.randbytes(rng.randrange(3))
+        try:
+            text = decode_text(bytes(data), "a.txt")
+        except UndecodableFile as error:
+            assert re.match(r"a\.txt:[1-4]: ", error.seen)  # noqa: PT017
+        else:
+            accepted += 1
+            assert data in (text.encode(), *(with_mark(text, encoding) for encoding in MARKS))
+    assert 100 < accepted < 900

@@ -28,6 +28,7 @@ from harness.errors import BadInput, ExitCode
 from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
+from harness.util.decoding import preview_text
 from harness.util.phrases import count_noun
 from harness.util.signals import stop_on_signals
 lazy from harness.cli.controller_gate import run_controller_gate
@@ -398,7 +399,7 @@ def _is_cluster_input(name: str, *, first: bool) -> bool:
         return False
 
     try:
-        gather_facts([Text(name, content.decode(errors="replace"))])
+        gather_facts([Text(name, preview_text(content))])
         return not reader.infer_clusters(content, name)
     except BadInput:
         return False

@@ -14,6 +14,7 @@ from harness.cli.help_text import SectionCommand
 from harness.errors import BadInput
 from harness.project.config import MAX_MEMBERS, format_config
 from harness.project.find import CONFIG_FILE
+from harness.util.decoding import preview_text
 from harness.util.shipped import shipped_path
 lazy from harness.cli.output import print_message, write
 
@@ -139,7 +140,7 @@ def _find_pytest_config(directory: Path) -> Path | None:
     for parent in (directory, *resolved.parents):
         for name, section in _SECTIONS.items():
             try:
-                text = (parent / name).read_text(encoding="utf-8", errors="replace")
+                text = preview_text((parent / name).read_bytes())
             except OSError:
                 continue
             if section is None or re.search(rf"(?m)^\s*({section})", text):

@@ -14,6 +14,7 @@ from harness.cli.options.common import files_argument, output_options, source_op
 from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup, is_option_set
 from harness.errors import BadInput, ExitCode, parsing_file
+from harness.util.decoding import decode_text
 lazy from harness.cli.inputs.cluster_source import ClusterSource
 lazy from harness.cli.inputs.files import reject_cluster_file
 lazy from harness.cli.inputs.lab_spec import build_lab_spec
@@ -198,7 +199,7 @@ def _read_or_run(
         try:
             base = build_lab_spec(context, source, is_input_described=True)
             if primary:
-                base = _minimal_lab(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
+                base = _minimal_lab(base, bound[0][1], f"{decode_text(content, file)} {node}")
             is_size_stated = is_option_set(context, "members")
             program = replace(
                 Subject.program(file, content, with_member_down(base, settings.down), arguments),

@@ -12,7 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.errors import BadInput, OvnswapError
-from harness.util.files import STDIN, TextFiles
+from harness.util.decoding import preview_text
+from harness.util.files import MAX_INPUT_BYTES, STDIN, TextFiles, read_bounded
 lazy from harness.pasted.collect import is_cluster_file
 lazy from harness.pasted.facts import gather_facts
 lazy from harness.pasted.transcript import Text
@@ -20,6 +21,8 @@ lazy from harness.pasted.truncation import trim_truncated
 lazy from harness.procedures.plan import to_json
 
 _TEXT_SUFFIXES = (".txt", ".log", ".json", ".yaml", ".yml", ".out")
+_BINARY_SUFFIXES = (".bz2", ".gif", ".gz", ".jpeg", ".jpg", ".pdf", ".png", ".tar", ".tgz", ".xz", ".zip", ".zst")
+"""The archives and attachments that often lie next to cluster input in a directory."""
 
 MAX_DEPTH = 3
 """The maximum number of subdirectory levels to search."""
@@ -38,7 +41,8 @@ def contains_cluster_state(path: Path) -> bool:
     try:
         if not path.is_file() or not path.stat().st_size:
             return False
-        text = TextFiles().read(str(path), "")
+        # A file must be protected from being overwritten even if it has invalid bytes.
+        text = preview_text(read_bounded(path, MAX_INPUT_BYTES, "cluster input"))
     except OSError, BadInput:
         return False
 
@@ -111,7 +115,7 @@ def suggesting_path(names: Iterable[str]) -> Iterator[None]:
 
 
 def list_input_files(directory: Path, depth: int = MAX_DEPTH) -> list[Path]:
-    """Return the non-hidden files of ``directory``, or an empty list if it is not a readable directory.
+    """Return the input files of ``directory``, or an empty list if it is not a readable directory.
 
     If subdirectories have dates in their names, also include the files of the newest one. The others describe an older
     state of the cluster. Subdirectories without dates are searched only if the directory has neither files nor dated
@@ -119,7 +123,7 @@ def list_input_files(directory: Path, depth: int = MAX_DEPTH) -> list[Path]:
     """
     try:
         entries = sorted(entry for entry in directory.iterdir() if not entry.name.startswith("."))
-        files = [entry for entry in entries if entry.is_file()]
+        files = [entry for entry in entries if entry.is_file() and entry.suffix.lower() not in _BINARY_SUFFIXES]
         subdirectories = [entry for entry in entries if depth and entry.is_dir()]
     except OSError:
         return []

@@ -14,6 +14,7 @@ from math import inf
 from pathlib import Path
 
 from harness.errors import BadInput, parsing_file
+from harness.util.decoding import UndecodableFile
 from harness.util.files import TextFiles
 from harness.util.phrases import count_noun
 from harness.util.signals import StopFlag, stop_on_signals
@@ -196,7 +197,7 @@ def _load_input(name: str, options: GateOptions) -> GateInput:
     except BadInput as error:
         has_no_commands = isinstance(error, NotARunbook) and not (is_executable and programs.calls_other_files(name))
         needs_execution = error.kind in (ReadFailure.UNRECOGNIZED_LINE, ReadFailure.UNKNOWN_PURPOSE)
-        if has_no_commands or not (is_executable or needs_execution):
+        if has_no_commands or isinstance(error, UndecodableFile) or not (is_executable or needs_execution):
             raise
         parse_error = error
     is_executable = is_executable or any(subject.runs_in_lab for subject in subjects)

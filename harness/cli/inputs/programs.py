@@ -12,6 +12,7 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.errors import BadInput
+from harness.util.decoding import preview_text
 lazy from harness.cli.output import print_message
 lazy from harness.runbooks import reader
 lazy from harness.runbooks.execution import sandbox_lab
@@ -39,7 +40,7 @@ def read_file(name: str, alternative: str = "") -> bytes:
 
 def warn_unchecked_rollback(content: bytes, name: str) -> None:
     """Print a note if the document has a rollback section, because that section is not checked."""
-    if not is_program(name) and (lines := find_rollback_lines(content.decode(errors="replace"))):
+    if not is_program(name) and (lines := find_rollback_lines(preview_text(content))):
         # The section of an export has no commands of its own to move. It refers to a plan that does not exist yet.
         advice = "" if is_export(content) else "; to check it, move it to a separate file"
         print_message(f"note: {name}:{lines[0]}: the rollback section is not checked{advice}")
@@ -79,9 +80,7 @@ def find_placeholder(data: bytes, name: str = "") -> str:
 
     A document that only drains or reboots needs none filled in, because it runs on one of the lab's members.
     """
-    match = re.search(
-        r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", data.decode(errors="replace")
-    )
+    match = re.search(r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", preview_text(data))
     if match is None or (name and not is_program(name) and reader.is_maintenance(data, name)):
         return ""
     return f"the placeholder {match[1]} must be filled in first"

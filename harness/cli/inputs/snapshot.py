@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.errors import BadInput, NeedsOutput, Refused, parsing_file
+from harness.util.decoding import UndecodableFile
 from harness.util.files import TextFiles, display_name, reject_saved_plan
 lazy from harness.cli.inputs import kubeconfig, new_cluster
 lazy from harness.cli.inputs.cluster_source import ClusterSource
@@ -123,6 +124,8 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     for option, path in inputs:
         try:
             texts.append(Text(f"{option} {display_name(path)}".strip(), files.read(path, option)))
+        except UndecodableFile:
+            raise  # The file may be the newest one, or show a change.
         except BadInput as error:
             if option or not Path(path).exists():
                 if option or "." in path or not _KUBERNETES_NAME.fullmatch(path):

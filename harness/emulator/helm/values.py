@@ -18,6 +18,7 @@ import yaml
 
 from harness.emulator.helm.command import HelmCommand, RejectedByHelm, UnsupportedHelmInput
 from harness.emulator.helm.options import SET_OPTIONS
+from harness.util.decoding import UndecodableFile, decode_utf8
 
 SHOWN_VALUES_VARIABLE = "OVNSWAP_SHOWN_VALUES"
 """The shell variable that passes the values in a runbook's YAML blocks to its Helm command, as JSON."""
@@ -79,7 +80,7 @@ def read_values(command: HelmCommand, read_file: FileReader, shown_values: str =
             if option == "set-json" and text.lstrip().startswith("{"):  # Only Helm 4 accepts this form.
                 values = merge_values(values, _parse_json_object(text))
             else:
-                _apply_assignments(values, option, text, lambda name: require(name).decode(errors="replace"))
+                _apply_assignments(values, option, text, lambda name: _decode_file(name, require(name)))
     return values
 
 
@@ -122,12 +123,16 @@ def merge_values(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, An
     return merged
 
 
+def _decode_file(name: str, content: bytes) -> str:
+    try:
+        return decode_utf8(content, name)
+    except UndecodableFile as error:
+        raise UnsupportedHelmInput(f"cannot read {error.seen}", error.why, error.todo) from None
+
+
 def parse_values_file(name: str, content: bytes) -> dict[str, Any]:
     """Return the values in the file ``name``. Raise :class:`HelmError` unless Helm 3 and 4 read the same values."""
-    text = content.decode("utf-8-sig", errors="replace")
-    # The built-in interpreter has already replaced the invalid bytes of a file, so check the text instead of the bytes.
-    if "\ufffd" in text or "\0" in text:
-        raise UnsupportedHelmInput(f"cannot read {name}", "it is not UTF-8, so Helm may reject it", "save it as UTF-8")
+    text = _decode_file(name, content).removeprefix("\ufeff")
     try:
         documents = _Builder(name, yaml.parse(text, _LOADER)).build_documents()
     except yaml.YAMLError as error:

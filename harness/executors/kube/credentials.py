@@ -23,6 +23,7 @@ from harness.errors import BadInput
 from harness.executors.kube import redaction
 from harness.executors.kube.kubeconfig import Context, KubeconfigEntry
 from harness.executors.kube.redaction import one_line
+from harness.util.decoding import decode_text
 
 TOKEN_FILE_LIFETIME = 60.0
 """Seconds after which a ``tokenFile`` is read again, as in client-go."""
@@ -120,7 +121,7 @@ class Credentials:
     def _read_token_file(self) -> str:
         user = self._context.user
         try:
-            if token := user.read_file("tokenFile").decode(errors="replace").strip():
+            if token := decode_text(user.read_file("tokenFile"), f"the tokenFile of {user.file}").strip():
                 return _bearer_header(user, token)
             raise user.invalid_entry_error("the file named by tokenFile is empty")
         except BadInput:

@@ -20,6 +20,7 @@ from urllib.parse import quote, urlsplit
 import yaml
 
 from harness.errors import BadInput
+from harness.util.decoding import decode_text
 
 IN_CLUSTER = "in-cluster"
 """The context name that selects the service account of the pod in which ovnswap runs."""
@@ -227,7 +228,7 @@ def _parse(file: Path) -> KubeconfigEntry:
         return BadInput(f"{file} is not a valid kubeconfig", why=why, todo="correct it, or use --kubeconfig FILE")
 
     try:
-        content = _read(file)
+        content = decode_text(_read(file), str(file))
     except OSError as error:
         raise BadInput(
             f"cannot read the kubeconfig {file}",

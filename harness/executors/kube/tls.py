@@ -12,18 +12,19 @@ from contextlib import contextmanager
 
 from harness.executors.kube.credentials import Credential
 from harness.executors.kube.kubeconfig import Context
+from harness.util.decoding import decode_text
 
-_PEM_CERTIFICATE_PATTERN = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+_PEM_CERTIFICATE_PATTERN = re.compile(rb"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 
 def read_ca_certificates(context: Context) -> str:
     """Return the cluster's CA certificates in PEM format, or "" if the kubeconfig names none."""
-    content = context.cluster.read_pem("certificate-authority").decode(errors="replace")
+    content = context.cluster.read_pem("certificate-authority")
     # Extract only the certificates, because the ssl module rejects non-ASCII comments between them.
     certificates = _PEM_CERTIFICATE_PATTERN.findall(content)
     if content and not certificates:
         raise context.cluster.invalid_entry_error("certificate-authority contains no PEM certificate")
-    return "\n".join(certificates)
+    return decode_text(b"\n".join(certificates), f"the certificate-authority of {context.cluster.file}")
 
 
 def create_context(context: Context, credential: Credential) -> ssl.SSLContext:

@@ -24,7 +24,7 @@ from harness.gate.subject import Subject
 from harness.procedures.steps.base import identify_step
 from harness.runbooks.formats.source_file import read_file_start
 from harness.runbooks.lint import NOTE, LintFinding
-from harness.util.terminal_text import decode_lenient
+from harness.util.decoding import decode_text
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
 _NAME_DIGITS = 4
@@ -46,7 +46,7 @@ def read_approvals() -> dict[str, str]:
 def parse_approvals(content: bytes) -> dict[str, str]:
     """Return the location and the reason of each approval, by digest. Raise :class:`BadInput` for an invalid line."""
     approvals = {}
-    for number, line in enumerate(re.split(r"\r*\n|\r", decode_lenient(content)), 1):
+    for number, line in enumerate(re.split(r"\r*\n|\r", decode_text(content, APPROVALS_FILE)), 1):
         text = line.strip()
         if not text or text.startswith("#"):
             continue

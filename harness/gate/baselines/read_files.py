@@ -10,9 +10,10 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.util.decoding import preview_text
 lazy from harness.gate.subject import Subject
 lazy from harness.procedures.custom.python_procedure import PythonProcedure
-lazy from harness.runbooks.formats.source_file import find_called_files
+lazy from harness.runbooks.formats.source_file import find_called_files, preview_file
 
 APPROVALS_FILE = "gate-approvals.txt"
 """The file that the gate reads from the current directory, if it exists."""
@@ -26,7 +27,7 @@ def list_read_files(subject: Subject) -> list[Path]:
     if subject.function is not None:
         paths = _list_python_files(subject.function)
     elif subject.saved_plan is None and os.path.isfile(subject.file):
-        paths = [*find_called_files(Path(subject.file), subject.data.decode(errors="replace"))[0].values()]
+        paths = [*find_called_files(Path(subject.file), preview_text(subject.data), read=preview_file)[0].values()]
     else:
         return []
     files = dict.fromkeys(file for path in paths for file in _expand_directory(path))

@@ -13,6 +13,7 @@ from harness.gate.baselines.read_files import list_read_files
 from harness.gate.subject import Subject
 from harness.runbooks.formats.source_file import MAX_CALLED_FILE_BYTES
 from harness.runbooks.lint.base import SourceLine
+from harness.util.decoding import preview_text
 
 _WORD = re.compile(r"\w+")
 _ASSIGNED_NAME = re.compile(r"\b(\w+) ?=")
@@ -160,4 +161,4 @@ def _read(path: Path) -> _Version:
 
 
 def _decode(name: str, data: bytes) -> _Version:
-    return _Version(name, tuple(line.decode(errors="replace") for line in data.splitlines()))
+    return _Version(name, tuple(line.decode() for line in preview_text(data).encode().splitlines()))

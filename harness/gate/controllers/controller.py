@@ -6,6 +6,7 @@ The manifests provide the objects to apply, and the ServiceAccount, variables an
 from __future__ import annotations
 
 import base64
+import os
 import shlex
 import shutil
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,6 +21,7 @@ from harness.emulator.sandbox import bubblewrap
 from harness.emulator.sandbox.clock import SandboxClock
 from harness.errors import BadInput
 from harness.runbooks.execution.sandbox_lab import SandboxLab
+from harness.util.decoding import decode_text
 from harness.util.files import MIB, read_bounded
 from harness.util.yaml_loader import Loader
 
@@ -61,7 +63,7 @@ def load_manifests(path: Path) -> list[Object]:
         if candidate.suffix in (".yaml", ".yml", ".json") and candidate.is_file()
     )
     files = manifest_files if path.is_dir() else [path]
-    texts = ((file, read_bounded(file, 64 * MIB, "a manifest").decode(errors="replace")) for file in files)
+    texts = ((file, decode_text(read_bounded(file, 64 * MIB, "a manifest"), str(file))) for file in files)
     objects = [item for file, text in texts for item in parse_manifests(text, file)]
     if not objects:
         raise BadInput(
@@ -151,16 +153,14 @@ def derive_controller_pod(objects: Sequence[Object], program: str, namespace: st
     variables = dict[str, str]()
     for source in container.get("envFrom") or ():
         for _, entries in _find_references(source, "Ref", data):
-            variables |= {
-                source.get("prefix", "") + key: item.decode(errors="replace") for key, item in entries.items()
-            }
+            variables |= {source.get("prefix", "") + key: os.fsdecode(item) for key, item in entries.items()}
     for item in container.get("env") or ():
         source = item.get("valueFrom") or {}
         variables[item["name"]] = item.get("value") or field_values.get(
             (source.get("fieldRef") or {}).get("fieldPath", ""), ""
         )
         for reference, entries in _find_references(source, "KeyRef", data):
-            variables[item["name"]] = entries.get(reference["key"], b"").decode(errors="replace")
+            variables[item["name"]] = os.fsdecode(entries.get(reference["key"], b""))
     files = dict(_mounted_files(spec, container, data))
     return ControllerPod(meta["namespace"], account if bound else "", variables, files, workload=meta["name"])
 

@@ -29,6 +29,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.worker_pool import is_cancelled, ordered_map
 from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.formats.source_file import interpreter_command
+from harness.util.decoding import decode_text
 from harness.util.progress import Notify, discard
 
 NO_OP_STATEMENTS = {"bash": ":", "sh": ":", "python3": "pass"}
@@ -38,12 +39,12 @@ _RUN_LIMIT = 8
 """The number of runs that the gate gets for each mutant, as with ``--runs``."""
 
 
-def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
-    """Yield two mutants of the script ``data`` for each line number in ``lines``, as (name, content) pairs.
+def generate_script_mutants(text: str, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
+    """Yield two mutants of the script ``text`` for each line number in ``lines``, as (name, content) pairs.
 
     The first mutant replaces the line with the statement ``no_op``. The second swaps the line with the next one.
     """
-    source_lines = data.decode(errors="replace").splitlines(keepends=True)
+    source_lines = text.splitlines(keepends=True)
     for at in lines:
         line, after = source_lines[at - 1], source_lines[at : at + 1]
         empty = re.sub(r"\S.*", no_op, line) if no_op else ""
@@ -69,11 +70,12 @@ def score_script_mutants(
             todo=f"run ovnswap gate {path} and fix the problem that it reports",
         )
     lines = sorted({change.line for change in baseline.changes if change.line and not change.file})
+    text = decode_text(subject.data, subject.file)
     pending = [
         *generate_script_mutants(
-            subject.data,
+            text,
             lines,
-            NO_OP_STATEMENTS.get(interpreter_command(path, subject.data.decode(errors="replace"))[0], ""),
+            NO_OP_STATEMENTS.get(interpreter_command(path, text)[0], ""),
         )
     ]
     limited = limit_settings(replace(settings, should_stop=is_expired), _RUN_LIMIT)

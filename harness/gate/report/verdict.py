@@ -25,9 +25,9 @@ from harness.report.wording import format_violation
 from harness.runbooks.lint import WARNING
 from harness.runbooks.lint.rules import NOT_REACHED
 from harness.runbooks.unreached import advise_matching_hosts
+from harness.util.decoding import preview_text
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean
-from harness.util.terminal_text import decode_lenient
 
 STORED_VALUES_ASSUMPTION = "assumes that Helm's stored values have no member list"
 _UPGRADE = re.compile(r"\bhelm ([^\n|;&`]*\bupgrade [^\n|;&`]*)")
@@ -196,7 +196,7 @@ def count_fault_free_failures(result: GateResult) -> int:
 
 def relies_on_stored_values(source: bytes) -> bool:
     """Return whether a script or runbook has a ``helm upgrade`` that may take the member list from stored values."""
-    text = re.sub(r"\\\r?\n", " ", decode_lenient(source))
+    text = re.sub(r"\\\r?\n", " ", preview_text(source))
     return any(map(_may_reuse_member_list, _UPGRADE.findall(text)))
 
 

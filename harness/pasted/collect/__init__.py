@@ -18,7 +18,7 @@ from importlib import resources
 from harness.errors import BadInput
 from harness.pasted.node_output import update_checksums
 from harness.pasted.unwrap import HEADER_START, unwrap
-from harness.util.terminal_text import decode_lenient
+from harness.util.decoding import preview_text
 
 VERSION = 1
 """The file format version. Every version must stay readable, because users keep these files."""
@@ -42,7 +42,7 @@ def is_cluster_file(content: bytes | str) -> bool:
 
     A runbook that quotes the script's output is not a cluster file.
     """
-    found = unwrap(decode_lenient(content) if isinstance(content, bytes) else content)
+    found = unwrap(preview_text(content) if isinstance(content, bytes) else content)
     return found is not None and found.is_cluster_file
 
 
@@ -87,7 +87,7 @@ def redact(text: str, name: str) -> str:
             todo="install awk, or redact while collecting: sh collect.sh --redact",
         )
     env = {**os.environ, "known": known[1], "LC_ALL": "C"}
-    given = text.replace("\r\n", "\n").encode(errors="surrogateescape")
+    given = text.replace("\r\n", "\n").encode()
     done = subprocess.run([awk, program[1]], input=given, env=env, stdout=subprocess.PIPE, check=True)
     return update_checksums(text, done.stdout.decode(errors="surrogateescape"))
 

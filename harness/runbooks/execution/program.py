@@ -32,6 +32,7 @@ from harness.runbooks.formats.source_file import (
     decode_placeholders,
     find_called_files,
     interpreter_command,
+    read_bytes,
     read_script,
     rewrite_script_paths,
 )
@@ -44,6 +45,7 @@ from harness.runbooks.stated_nodes import (
     pair_names_with_addresses,
 )
 from harness.shell.cmdline.arguments import find_changed_nodes
+from harness.util.decoding import decode_text, decode_utf8
 
 _LOCAL_PROGRAMS = re.compile(r"\b(kubectl|ssh|helm|ovnswap)\b")
 """Programs that the lab's nodes lack. Commands that use them run locally instead of on the node."""
@@ -95,11 +97,14 @@ class PreparedProgram:
         adds or repairs. If it is given, an Ansible playbook is not run with Ansible. Its tasks are converted to shell
         commands instead, like the commands of a runbook.
         """
-        content, members = data.decode(errors="replace") or read_script(path), spec.node_names()[: spec.members]
+        data = data or read_bytes(path)
+        content, members = decode_text(data, str(path)), spec.node_names()[: spec.members]
         command, here, numbers, rebuilds = interpreter_command(path, content), node or members[0], list[int](), False
         if node and command[:1] == ["ansible-playbook"]:
             # Remove comments, because the runbook parser may treat # as a prompt.
             command, content = [], re.sub(r"(?m)^[ \t]*#.*$", "", content)
+        elif command:
+            content = decode_utf8(data, str(path))
         content = extract_embedded_script(content, path.name) or content
         page = "" if command else content.replace("\r\n", "\n")
         if not command:

@@ -80,10 +80,10 @@ def run_script(
     advice = ""
     if execution_method == SANDBOX or "\r" in program.file_contents[""]:
         why = "the sandbox was requested" if execution_method == SANDBOX else "it has Windows line endings"
-    elif oversized := [
+    elif unread := [
         name for name, source in program.visible_paths.items() if name not in program.file_contents and source.is_file()
     ]:
-        why = f"{oversized[0]} is too large for the interpreter"
+        why = f"{unread[0]} is too large for the interpreter, or is not UTF-8 text"
     elif program.command[0] == "bash":
         with closing(create_script_cluster(spec, seed, move_leader=moved)) as cluster:
             changes, (interpreted, parts) = ChangeLog(cluster, times := ScriptClock(cluster)), program.for_interpreter()

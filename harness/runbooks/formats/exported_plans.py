@@ -33,6 +33,7 @@ from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine, par
 from harness.shell.cmdline.detect import reaches_cluster
 from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import split_namespace
+from harness.util.decoding import preview_text
 from harness.util.durations import SECONDS_PER_UNIT
 
 PLAN_MARKER_PATTERN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
@@ -83,7 +84,7 @@ def is_script(text: str) -> bool:
 
 def is_export(data: bytes) -> bool:
     """Return whether ``data`` is a runbook or script that ``ovnswap plan`` exported."""
-    text = data.decode(errors="replace")
+    text = preview_text(data)
     return any(mark.search(text) for mark in (PLAN_MARKER_PATTERN, _SCRIPT_DIGEST_PATTERN, _PLAN_DATA_LINE_PATTERN))
 
 
@@ -92,7 +93,7 @@ def relies_on_deletion_cost(data: bytes) -> bool | None:
 
     Return None for any other file, including a script or runbook that queries the release when it runs.
     """
-    text = data.decode(errors="replace")
+    text = preview_text(data)
     if PLAN_MARKER_PATTERN.search(text) is None or "kubectl version" in text:
         return None
     return DELETION_COST in text
@@ -100,10 +101,9 @@ def relies_on_deletion_cost(data: bytes) -> bool | None:
 
 def read_export_releases(data: bytes) -> Versions | None:
     """Return the releases that an export was created for. Return None if they are unknown, or for any other file."""
-    data = data.replace(b"\r\n", b"\n")
-    if not is_export(data):
+    text = preview_text(data).replace("\r\n", "\n")
+    if not is_export(text.encode()):
         return None
-    text = data.decode(errors="replace")
     marker = PLAN_MARKER_PATTERN.search(text)
     embedded = marker[1] if marker else "".join(_PLAN_DATA_LINE_PATTERN.findall(text))
     try:

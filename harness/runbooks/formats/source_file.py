@@ -10,7 +10,7 @@ import os
 import posixpath
 import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -20,9 +20,9 @@ from harness.errors import BadInput
 from harness.export.cluster_identity import remove_cluster_check
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.shell.cmdline import bash_grammar
+from harness.util.decoding import UndecodableFile, decode_text, decode_utf8, preview_text
 from harness.util.files import MIB, read_bounded
 from harness.util.phrases import count_noun
-from harness.util.terminal_text import decode_lenient, decode_text
 
 MAX_RUNBOOK_BYTES = 1024 * 1024
 """The maximum runbook size in bytes. The Kube-OVN runbook has about 10,000, so a larger file is the wrong file."""
@@ -108,30 +108,22 @@ def decode(data: bytes, name: str) -> str:
         raise BadInput(
             f"{name} is larger than {MAX_RUNBOOK_BYTES >> 20} MiB", todo="pass a runbook document or a script"
         )
-    if not data.strip():
+    text = decode_text(data, name).replace("\r\n", "\n")
+    if not text.strip():
         raise NotARunbook(
             f"{name} is not a runbook: it is empty", todo="pass a document or script that contains commands"
         )
-    if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
+    if text.lstrip()[:9].lower().startswith(("<!doctype", "<html")):
         # Drop these HTML elements, because they hold no runbook text and often exceed the line length limit.
-        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):
-            kept, at, closing = [], 0, b"</" + element + b">"
-            while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
-                kept += [data[at:start], b"\n" * data.count(b"\n", start, end)]
+        for element in ("head", "script", "style", "svg", "nav", "footer"):
+            kept, at, closing = [], 0, f"</{element}>"
+            while (start := text.find(f"<{element}", at)) >= 0 and (end := text.find(closing, start)) >= 0:
+                kept += [text[at:start], "\n" * text.count("\n", start, end)]
                 at = end + len(closing)
-            data = b"".join([*kept, data[at:]])
-    for number, part in enumerate(data.split(b"\n"), 1):
-        if len(part) > MAX_LINE_BYTES:
+            text = "".join([*kept, text[at:]])
+    for number, line in enumerate(text.split("\n"), 1):
+        if len(line.encode()) > MAX_LINE_BYTES:
             raise BadInput(f"{name}:{number}: the line is longer than {MAX_LINE_BYTES} bytes", todo="split the line")
-    try:
-        text = decode_text(data).replace("\r\n", "\n").replace("\0", "")
-    except UnicodeDecodeError as error:
-        if b"\0" in data:
-            raise NotARunbook(
-                f"{name} is not a runbook: it is a binary file", todo="pass a document or a script"
-            ) from None
-        line = data[: error.start].count(b"\n") + 1
-        raise BadInput(f"{name}:{line}: invalid UTF-8 at byte {error.start}", todo="save the file as UTF-8") from None
     return text if is_shell(text, name) else remove_cluster_check(text)
 
 
@@ -176,7 +168,22 @@ def interpreter_command(path: Path, content: str) -> list[str]:
     return [interpreters[path.suffix], f"/script/{path.name}"] if path.suffix in interpreters else []
 
 
-def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
+def _read_called_file(path: Path) -> str | None:
+    """Return the text of a file that a program refers to, or None for a data file that is not UTF-8 text.
+
+    Raise :class:`UndecodableFile` for such a script or YAML file, because its commands or values would go unchecked.
+    """
+    try:
+        return decode_utf8(read_bytes(path), os.path.relpath(path))
+    except UndecodableFile:
+        if is_program(str(path)):
+            raise
+        return None
+
+
+def find_called_files(
+    path: Path, content: str, *, read: Callable[[Path], str | None] = _read_called_file
+) -> tuple[dict[str, Path], dict[str, str]]:
     """Find the files in the repository of ``path`` that the script ``content`` refers to.
 
     Return two mappings by name: the real path of each file or directory, and the text of each file that was read. Names
@@ -185,7 +192,7 @@ def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[s
     files are skipped. Outside a Git repository, only the files below the script's directory are found.
     """
     references = FileReferences(path)
-    if interpreter_command(path, read_script(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
+    if interpreter_command(path, preview_file(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
         inventories = filter(INVENTORY_FILE_PATTERN.fullmatch, sorted(references.siblings))
         content += " ".join([" group_vars host_vars", *inventories])
     paths, texts, unread = dict[str, Path](), dict[str, str](), [("", content)]
@@ -200,8 +207,9 @@ def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[s
             paths[name] = (references.directory / name).resolve()
             for file_name, file in _list_source_files(name, paths[name]):
                 is_readable = references.can_read(file_name) and file.is_file()
-                if is_readable and file.stat().st_size < MAX_CALLED_FILE_BYTES and len(texts) < MAX_CALLED_FILES:
-                    unread.append((file_name, texts.setdefault(file_name, read_script(file))))
+                fits = is_readable and file.stat().st_size < MAX_CALLED_FILE_BYTES and len(texts) < MAX_CALLED_FILES
+                if fits and (called_text := read(file)) is not None:
+                    unread.append((file_name, texts.setdefault(file_name, called_text)))
     return paths, texts
 
 
@@ -229,7 +237,12 @@ def rewrite_script_paths(text: str, names: Iterable[str]) -> str:
 
 def read_script(path: Path) -> str:
     """Return the text of a script. Carriage returns are kept, because bash treats them as part of a word."""
-    return read_bytes(path).decode(errors="replace")
+    return decode_text(read_bytes(path), str(path))
+
+
+def preview_file(path: Path) -> str:
+    """Return the approximate text of any file, to search it for references to other files."""
+    return preview_text(read_bytes(path))
 
 
 def read_bytes(path: Path) -> bytes:
@@ -336,7 +349,7 @@ def _interpreter_for(name: str) -> list[str]:
     if not Path(name).is_file():
         return []
     with Path(name).open("rb") as file:
-        return interpreter_command(Path(name), file.read(MAX_RUNBOOK_BYTES).decode(errors="replace"))
+        return interpreter_command(Path(name), preview_text(file.read(MAX_RUNBOOK_BYTES)))
 
 
 def read_file_start(name: str, alternative: str = "") -> bytes:
@@ -354,7 +367,7 @@ def read_file_start(name: str, alternative: str = "") -> bytes:
 
 def is_saved_plan(content: bytes) -> bool:
     """Return whether a file claims to be a plan in JSON or YAML. The plan may still be invalid."""
-    text = decode_lenient(content).lstrip()
+    text = preview_text(content).lstrip()
     if text.startswith("{"):
         return bool(re.search(r'"kind"\s*:\s*"Plan"', text))
     is_mapping = re.match(r"(?:(?:[#%].*|---)?\r?\n)*\w+:", text) is not None
