@@ -33,7 +33,6 @@ RESTART = "kubectl -n kube-system rollout restart deployment/ovn-central"
 SITE = "Malm\u00f6"
 KUBECONFIG = f"""kind: Config
 contexts: [{{name: {SITE}, context: {{cluster: c}}}}]
-current-context: {SITE}
 clusters: [{{name: c, cluster: {{server: "https://127.0.0.1:1"}}}}]
 """
 READERS: dict[str, tuple[str, Callable[[Path], object]]] = {
@@ -44,7 +43,7 @@ READERS: dict[str, tuple[str, Callable[[Path], object]]] = {
     "receipt.json": (f'{{"site": "{SITE}"}}\n', read_receipt_file),
     "values.yaml": (f"site: {SITE}\n", lambda path: parse_values_file(path.name, path.read_bytes())),
     "approvals": (f"{'c' * 16} {SITE}\n", lambda path: parse_approvals(path.read_bytes())),
-    "kubeconfig": (KUBECONFIG, lambda path: kubeconfig.load(path, None).name),
+    "kubeconfig": (KUBECONFIG, lambda path: kubeconfig.load(path, SITE).name),
     "map.yaml": (f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: a}}\ndata: {{site: {SITE}}}\n", load_manifests),
 }
 READ_BY_OTHER_TOOLS = ("run.sh", "values.yaml")
@@ -59,6 +58,10 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def save(name: str, data: bytes) -> str:
     Path(name).write_bytes(data)
     return name
+
+
+def run_status(path: str) -> int:
+    return ovnswap("status", path, "--exit-code").exit_code
 
 
 @pytest.mark.parametrize("name", READERS)
@@ -99,20 +102,20 @@ def test_status_rejects_utf8_appended_to_utf16_cluster_file(padding: str) -> Non
 
 
 def test_status_reads_text_appended_in_same_encoding() -> None:
-    assert ovnswap("status", save("a.txt", CLUSTER.encode("utf-16"))).stdout.startswith("safe to work")
-    assert ovnswap("status", save("a.txt", (CLUSTER + KICK).encode("utf-16"))).stdout.startswith("NOT safe to work")
+    assert run_status(save("a.txt", CLUSTER.encode("utf-16"))) == ExitCode.OK
+    assert run_status(save("a.txt", (CLUSTER + KICK).encode("utf-16"))) == ExitCode.REFUSED
 
 
 def test_status_reads_cluster_file_whose_log_line_ends_inside_character() -> None:
     log = b"$ kubectl -n kube-system logs ovn-central-0 -c ovn-central --tail=40\nlog: caf\xc3\n"
-    assert ovnswap("status", save("a.txt", CLUSTER.encode() + log)).stdout.startswith("safe to work")
+    assert run_status(save("a.txt", CLUSTER.encode() + log)) == ExitCode.OK
 
 
 def test_status_skips_archive_in_directory_but_not_undecodable_text() -> None:
     Path("input").mkdir()
     save("input/cluster.txt", CLUSTER.encode())
     save("input/logs.gz", gzip.compress(b"logs"))
-    assert ovnswap("status", "input").stdout.startswith("safe to work")
+    assert run_status("input") == ExitCode.OK
     save("input/later.txt", f"# {SITE}\n{KICK}".encode("cp1252"))
     assert error_of(ovnswap("status", "input"), UndecodableFile).seen.startswith("input/later.txt:1: ")
 
