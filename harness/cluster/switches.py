@@ -13,7 +13,7 @@ A node's Chassis row remains in sb after the machine is removed, so a separate c
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from harness.cluster.addresses import is_ip
@@ -50,12 +50,14 @@ class SwitchRestarts:
         without_handover: The restarts that left a node without a Ready pod.
         max_concurrent: The largest number of switches that were restarting at the same time.
         skipped_handovers: The part of ``without_handover`` that was avoidable, because the DaemonSet surges.
+        omitted_workers: The number of workers whose restarts were derived, because the lab did not simulate them.
     """
 
     with_handover: int = 0
     without_handover: int = 0
     max_concurrent: int = 0
     skipped_handovers: int = 0
+    omitted_workers: int = field(default=0, repr=False, compare=False)
 
 
 SwitchReader = Callable[[], SwitchRestarts | None]
@@ -94,7 +96,8 @@ class RestartCounter:
     """
 
     def __init__(self, omitted: OmittedWorkers | None = None) -> None:
-        self._weights = {} if omitted is None else {omitted.stand_in: 1 + len(omitted.nodes)}
+        self._stand_in = omitted.stand_in if omitted is not None else None
+        self._omitted_count = len(omitted.nodes) if omitted is not None else 0
         self._serving: dict[Switch, str] = {}
         self._previous: dict[Switch, Sequence[SwitchPod]] = {}
         self._restarting: set[Switch] = set()
@@ -109,7 +112,13 @@ class RestartCounter:
             return None
         # Polls can miss the time during which the new pod was starting.
         concurrent = max(self._max_concurrent, min(self._with_handover, 1))
-        return SwitchRestarts(self._with_handover, self._without_handover, concurrent, self._skipped_handovers)
+        return SwitchRestarts(
+            self._with_handover,
+            self._without_handover,
+            concurrent,
+            skipped_handovers=self._skipped_handovers,
+            omitted_workers=self._omitted_count,
+        )
 
     def record_poll(self, nodes: Iterable[Node], pods: Iterable[Pod], workloads: Iterable[Workload]) -> None:
         """Update all switches from complete lists of the cluster's objects."""
@@ -134,7 +143,7 @@ class RestartCounter:
         serving = self._serving.get(switch)
         if serving is not None and serving not in ready:
             del self._serving[switch]
-            weight = self._weights.get(switch.node, 1)
+            weight = 1 + self._omitted_count if switch.node == self._stand_in else 1
             if ready and self._has_surged(switch, serving, ready[0], pods):
                 self._with_handover += weight
             elif ready:

@@ -154,6 +154,7 @@ class GateMetrics:
     whole write stall, and ``limited_stall_seconds`` is the part to which the limit applies.
 
     ``switch_restarts`` has the most disruptive fault-free run on each cluster. ``skipped_handovers`` covers all runs.
+    ``omitted_workers`` is the largest number of workers that the lab of a run did not simulate.
     """
 
     stall_seconds: Mapping[str, float]
@@ -164,6 +165,7 @@ class GateMetrics:
     limited_stall_seconds: Mapping[str, float] = field(default_factory=dict)
     switch_restarts: Mapping[str, SwitchRestarts | None] = field(default_factory=dict)
     skipped_handovers: SkippedHandovers = field(default_factory=SkippedHandovers)
+    omitted_workers: int = 0
 
 
 @dataclass(slots=True)
@@ -461,7 +463,9 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
         skipped.add(summary.switch_restarts, summary.case.planned_faults)
     lowest = min((summary.lowest for _, summary in fault_free), default=0)
     pass_percent = 100.0 * passed / len(effective) if effective else 100.0
-    return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall, restarts, skipped)
+    measured = (summary.switch_restarts for _, _, summary in runs)
+    omitted = max((counts.omitted_workers for counts in measured if counts is not None), default=0)
+    return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall, restarts, skipped, omitted)
 
 
 @dataclass(frozen=True, slots=True)

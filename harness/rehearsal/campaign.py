@@ -34,7 +34,7 @@ from harness.rehearsal.exposure import Exposure, measure_exposure
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.idle_stall import measure_idle_stall
-from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.lab_setup import open_lab, select_lab_spec
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.receipt import INTERRUPTED
@@ -627,7 +627,7 @@ def supported_faults(request: RehearsalRequest, listener: ProgressListener) -> t
     Raises :class:`BadInput` if a fault that was selected by name is unsupported. Other unsupported faults are skipped
     with a note.
     """
-    with closing(executors.create(request.backend, request.case.spec)) as lab:
+    with closing(executors.create(request.backend, select_lab_spec(request.case))) as lab:
         faults = lab.faults
     supported = tuple(fault for fault in request.faults if fault.kinds <= faults)
     unsupported = [fault.name for fault in request.faults if fault not in supported]

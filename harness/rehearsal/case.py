@@ -44,6 +44,10 @@ class Export(Protocol):
     def name(self) -> str:
         """The name of the file."""
 
+    @property
+    def is_edited(self) -> bool:
+        """Whether the steps differ from those that ovnswap exported."""
+
     def create_operator(self, lab: LabExecutor) -> ExportOperator:
         """Return an operator for ``lab``, which is in its initial state."""
 

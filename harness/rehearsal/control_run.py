@@ -70,6 +70,7 @@ from harness.rehearsal.control_cases import (
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.faults.initial import faulty_nodes
+from harness.rehearsal.lab_setup import select_lab_spec
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import classify_problem, normalize_reason, violated_invariants
 from harness.rehearsal.verdict import Verdict
@@ -155,7 +156,7 @@ class Controls:
             if (
                 loses_data_in_recovery
                 and "S15" in violated_invariants(summary)
-                and self._fails_without_procedure(summary, context, case.spec, planned.fault_name)
+                and self._fails_without_procedure(summary, context, select_lab_spec(case), planned.fault_name)
             ):
                 return f"{planned.fault_name} causes the same failure in the broken cluster without a recovery"
             return ""
@@ -199,7 +200,9 @@ class Controls:
         # Do not do this for a recovery. Its initial cluster has no quorum and always fails, which would exempt every
         # failure.
         starts_degraded = bool(faulty_nodes(case.spec)) and case.request.verb != PlanVerb.RECOVER
-        if starts_degraded and self._fails_without_procedure(summary, context, case.spec, planned.fault_name):
+        if starts_degraded and self._fails_without_procedure(
+            summary, context, select_lab_spec(case), planned.fault_name
+        ):
             return f"{planned.fault_name} causes the same failure in the initial cluster without a procedure"
         if loses_data_in_recovery and self._fails_after_last_step(summary):
             return (

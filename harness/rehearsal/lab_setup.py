@@ -49,11 +49,17 @@ def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabE
 
 def select_lab_spec(case: Case) -> ClusterSpec:
     """Return the cluster of ``case`` without the workers that cannot affect its verdict."""
-    # Only steps show what a procedure depends on. A text can query all nodes, or set a timeout for ovs-ovn's rollout.
-    runs_text = case.export is not None or case.request.procedure == ProcedureName.SCRIPT
-    if runs_text or case.mutation or not workers.has_many_workers(case.spec):
+    # Only steps show what a procedure depends on. A user's text can query all nodes, or time ovs-ovn's rollout.
+    has_own_text = case.request.procedure == ProcedureName.SCRIPT or (case.export is not None and case.export.is_edited)
+    if has_own_text or case.mutation or not workers.has_many_workers(case.spec):
         return case.spec
     return _omit_unneeded_workers(case.request, case.spec, workers.list_named_nodes(case))
+
+
+def count_omitted_workers(case: Case) -> int:
+    """Return the number of workers that the lab of ``case`` does not simulate."""
+    omitted = select_lab_spec(case).omitted_workers
+    return 0 if omitted is None else len(omitted.nodes)
 
 
 @lru_cache(maxsize=64)

@@ -78,9 +78,14 @@ def list_named_nodes(case: Case) -> frozenset[str]:
     return frozenset(names.difference(name for name, _ in case.spec.nodes[: case.spec.members]))
 
 
+def list_words(text: str) -> frozenset[str]:
+    """Return the words in ``text`` that can be the name or the address of a node."""
+    return frozenset(re.findall(r"[\w.:-]+", text)).union(re.findall(r"[\w.-]+", text))  # With and without a port.
+
+
 def list_plan_words(plan: Plan) -> frozenset[str]:
     """Return the words in the steps of ``plan``, which include the name or address of each node that they refer to."""
-    words = re.findall(r"[\w.:-]+", json.dumps([step.as_dict() for step in plan.steps]))
+    words = list_words(json.dumps([step.as_dict() for step in plan.steps]))
     # A Python procedure can select a pod of an omitted worker. See list_omitted_objects for its name.
     return frozenset(word.removeprefix(f"{_DAEMONSET}-") for word in words).union(words)
 

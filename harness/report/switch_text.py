@@ -23,9 +23,10 @@ def describe_restarts(restarts: SwitchRestarts | None) -> str:
         return "restarts not measured"
     if not restarts.max_concurrent:
         return "no restarts"
+    derived = f", derived for {count_noun(restarts.omitted_workers, 'worker')}" if restarts.omitted_workers else ""
     return (
         f"{count_noun(restarts.with_handover, 'restart')} with flow handover, {restarts.without_handover} without, "
-        f"at most {restarts.max_concurrent} at a time"
+        f"at most {restarts.max_concurrent} at a time{derived}"
     )
 
 

@@ -70,6 +70,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "untestedHazards": result.untested_hazards_reason or None,
         "warnings": [remark.text for remark in list_run_warnings(result)],
         **serialize_uncopied(result.subject.base),
+        "omittedWorkers": result.metrics.omitted_workers,
         "maxStallSeconds": result.subject.max_stall,
         "substitution": result.subject.substitution or None,
         "depth": result.depth.value,

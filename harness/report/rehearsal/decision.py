@@ -10,12 +10,13 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import CONTROLLER, Backup, FoundCluster, RestoreBackup, SetEnv
 from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import FIRST_ROUND, PASSED
 from harness.report.plan_changes import Change, list_changes
 from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_steps
 from harness.report.rehearsal.baseline import Baseline
 from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
-from harness.report.rehearsal.lab import list_release_remarks, list_uncopied_remarks
+from harness.report.rehearsal.lab import list_omitted_remarks, list_release_remarks, list_uncopied_remarks
 from harness.report.rehearsal.risks import Risk, list_risks
 from harness.report.rehearsal.text import describe_gaps, describe_runs, find_worst_failure
 from harness.runner.runner import procedure_option
@@ -184,6 +185,7 @@ def _describe_test(rehearsal: Rehearsal) -> Iterator[Remark]:
     faults = "two faults" if rehearsal.pairs else "one fault"
     yield releases
     yield Remark("lab", f"{lab}, {faults} per run, no pod traffic")
+    yield from list_omitted_remarks(count_omitted_workers(rehearsal.case))
     if gaps := describe_gaps(rehearsal):
         yield Remark("sample", gaps)
     yield from _list_limits(rehearsal)

@@ -7,6 +7,7 @@ from typing import Any
 
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
+from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import determinism_data, worst_metrics_data
 from harness.rehearsal.replay import compute_run_id
 from harness.rehearsal.single_run import RunSummary
@@ -31,6 +32,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "where": rehearsal.where,
         **serialize_releases(rehearsal.case.spec.versions),
         **serialize_uncopied(rehearsal.case.spec),
+        "omittedWorkers": count_omitted_workers(rehearsal.case),
         "seed": rehearsal.case.seed,
         "runs": tally.runs,
         "exemptRuns": tally.exempt_runs,

@@ -15,7 +15,7 @@ from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.running_releases import describe_unexamined, find_unexamined
 from harness.cluster.spec import ClusterSpec
 from harness.report.rehearsal.brief import Remark
-from harness.util.phrases import join_names
+from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean
 
 UNCOPIED_LABEL = "not copied to the lab"
@@ -76,6 +76,15 @@ def serialize_releases(versions: Versions | None) -> dict[str, object]:
 
 def _format_kubernetes(release: tuple[int, int]) -> str:
     return ".".join(map(str, release))
+
+
+def list_omitted_remarks(count: int) -> list[Remark]:
+    """Return the remark about the ``count`` workers that the lab did not simulate, if there are any."""
+    if not count:
+        return []
+    workers = count_noun(count, "worker")
+    text = f"{workers} not simulated; their ovs-ovn restarts and rollout time are derived"
+    return [Remark("lab", text, f"{workers} not simulated")]
 
 
 def describe_uncopied(spec: ClusterSpec) -> list[str]:

@@ -59,6 +59,10 @@ class ExportedText:
     plan: Plan
     members: int
 
+    @property
+    def is_edited(self) -> bool:
+        return self.original.steps != self.original.exported_steps
+
     def create_operator(self, lab: LabExecutor) -> ExportOperator:
         if not isinstance(lab, SimulatedExecutor) or lab.spec.members != self.members:
             raise BadInput(f"{self.name} can be executed only on a simulated cluster with {self.members} members")
