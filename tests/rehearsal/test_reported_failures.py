@@ -91,14 +91,16 @@ def test_shrinking_does_not_turn_failure_into_exempt_run(monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_verdict_counts_exempt_runs_and_metrics_leave_them_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_details_count_exempt_runs_and_metrics_leave_them_out(monkeypatch: pytest.MonkeyPatch) -> None:
     exempt = summary(Verdict.LAID, "wipe does the same", "nb has no leader", seconds=900.0)
     monkeypatch.setattr(worker_pool, "run", lambda *_: iter([exempt] * 7 + [summary(Verdict.DONE, seconds=12.0)] * 5))
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     data = json.loads(ovnswap(*ONE_CRASH, "-o", "json").stdout)
     assert (data["exemptRuns"], data["passedWithQuorumLoss"]) == (7, 5)
     assert {metric["seconds"] for metric in data["worst"].values()} == {12.0}
-    assert {7, 5} <= set(numbers_in(labeled(ovnswap(*ONE_CRASH, "-v").stdout, "verdict")[0]))
+    details = ovnswap(*ONE_CRASH, "-v").stdout
+    assert "7 exempt" in labeled(details, "outcomes")[0]
+    assert numbers_in(labeled(details, "quorum")[0]) == [5]
 
 
 def test_metrics_include_failed_runs() -> None:

@@ -292,6 +292,8 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
         f"{tally.runs / rehearsal.seconds if rehearsal.seconds else 0:.1f} runs per second"
     )
     yield (f"outcomes: {', '.join(f'{tally.verdicts[v]} {names[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}")
+    if tally.passed_with_quorum_loss:
+        yield f"quorum: the fault caused a quorum loss in {format_count(tally.passed_with_quorum_loss, 'passed run')}"
     if determinism.selected_runs:
         yield (
             f"repeated: {determinism.repeated_runs} of {determinism.selected_runs} selected runs, "
