@@ -43,7 +43,9 @@ FORMAT_VERSION = 1
 MAX_STORED_FILES = 100
 """The number of rehearsals and gates whose failed runs the state directory keeps."""
 MAX_STORED_BYTES = 64 * MIB
-MAX_NODES = 200
+MAX_NODES = 10_000
+"""Twice the number of nodes that Kubernetes supports."""
+MAX_MEMBERS = 200
 _NAME = re.compile(r"\w[\w.:-]*")
 _DIRECTORY = re.compile(r"(/\w[\w.-]*)+/?")
 
@@ -58,6 +60,7 @@ _JSON: TypedJson = TypedJson(
     },
     omitted={
         Case: ("seed", "depth", "edits", "turns", "export"),  # ReplayRecord has them in other forms.
+        ClusterSpec: ("omitted_workers",),  # A case has the whole cluster.
         PlanRequest: ("function", "compare_backup", "pending", "is_resumed"),
         ReplayArguments: ("command_line", "stated_options"),
     },
@@ -234,7 +237,7 @@ def _require_database_files(spec: ClusterSpec) -> None:
 
 def _check_cluster(spec: ClusterSpec) -> None:
     """Raise ValueError for an absurd size, or for a name that is unsafe in the paths and commands of a lab."""
-    if not (0 < spec.members <= MAX_NODES and 0 <= spec.spares <= MAX_NODES and len(spec.nodes) <= MAX_NODES):
+    if not (0 < spec.members <= MAX_MEMBERS and 0 <= spec.spares <= MAX_NODES and len(spec.nodes) <= MAX_NODES):
         raise ValueError("invalid number of nodes")
     for name in (*spec.node_names(), *spec.addresses(), spec.namespace):
         if not _NAME.fullmatch(name):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
@@ -23,6 +24,7 @@ from harness.gate.script_evaluation import (
 from harness.gate.script_nodes import check_initial_faults, discover_cluster
 from harness.gate.subject import Subject
 from harness.procedures.request import PlanRequest
+from harness.rehearsal import workers
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search.fault_plans import order_in_rounds
@@ -30,6 +32,7 @@ from harness.rehearsal.worker_pool import is_cancelled, never
 from harness.runbooks import reader
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
 from harness.runbooks.execution.script_run import run_script
+from harness.runbooks.execution.worker_use import may_depend_on_workers
 from harness.runbooks.formats.source_file import decode, interpreter_command, read_bytes
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.player import READING_SECONDS
@@ -143,12 +146,34 @@ class Script:
         if self.home is not None:
             text, spec = self.home.retarget(data.decode(), spec, node)
             data = text.encode()
-        with use_stubs(self.stubs):
-            return run_script(
-                *(self.path, spec, case.planned_faults, case.seed, stopped),
-                arguments=self.arguments, moved=case.moved, data=data, last=last, node=node,
-                execution_method=self.execution_method, pace=case.pace or READING_SECONDS, max_stall=case.max_stall,
-            )  # fmt: skip
+
+        def run_on(lab: ClusterSpec) -> ScriptRun:
+            with use_stubs(self.stubs):
+                return run_script(
+                    *(self.path, lab, case.planned_faults, case.seed, stopped),
+                    arguments=self.arguments, moved=case.moved, data=data, last=last, node=node,
+                    execution_method=self.execution_method, pace=case.pace or READING_SECONDS, max_stall=case.max_stall,
+                )  # fmt: skip
+
+        # A run without faults has all workers, so it shows every timeout that their number exceeds.
+        sampled = self._omit_workers(case, spec, data) if case.planned_faults else spec
+        if sampled.omitted_workers is not None:
+            with suppress(BadInput):  # The error may concern an omitted worker. Otherwise, it is raised again below.
+                run = run_on(sampled)
+                if run.stopped or not may_depend_on_workers(run, sampled.omitted_workers):
+                    return run
+        return run_on(spec)
+
+    def _omit_workers(self, case: Case, spec: ClusterSpec, data: bytes) -> ClusterSpec:
+        """Return ``spec`` without the workers that are not named, if the interpreter can run the script."""
+        if not workers.has_many_workers(spec) or self.execution_method == SANDBOX:
+            return spec
+        text = decode(data or read_bytes(self.path), str(self.path))
+        if interpreter_command(self.path, text)[:1] not in ([], ["bash"], ["sh"]):
+            return spec
+        named = workers.list_words(" ".join([text, *self.arguments])) | workers.list_named_nodes(case)
+        # A runbook that does not name the node to add gets the last one.
+        return workers.omit_workers(spec, named | {spec.node_names()[-1]})
 
     def run_checked(self, case: Case, stopped: Callable[[], bool]) -> tuple[Script, ScriptRun, BashCheck | None]:
         """Run the fault-free ``case``. If the interpreter ran a shell script, check its result against real bash.

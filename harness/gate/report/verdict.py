@@ -20,7 +20,7 @@ from harness.gate.gaps import Gap
 from harness.gate.releases import describe_versions, name_versions
 from harness.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, FailureMode, GateResult
 from harness.report.rehearsal.brief import WIDTH, Remark, list_disruptions, list_omissions
-from harness.report.rehearsal.lab import list_uncopied_remarks
+from harness.report.rehearsal.lab import list_omitted_remarks, list_uncopied_remarks
 from harness.report.wording import format_violation
 from harness.runbooks.lint import WARNING
 from harness.runbooks.lint.rules import NOT_REACHED
@@ -94,7 +94,8 @@ def list_run_warnings(result: GateResult) -> list[Remark]:
 def list_pass_remarks(result: GateResult) -> list[Remark]:
     """Return the cluster and the coverage of a pass, the conditions on which it relies, and its warnings."""
     tested = filter(None, [describe_tested(result)])
-    return [*tested, *_list_coverage(result), *_list_limits(result), *_list_warnings(result)]
+    omitted = list_omitted_remarks(result.metrics.omitted_workers)
+    return [*tested, *omitted, *_list_coverage(result), *_list_limits(result), *_list_warnings(result)]
 
 
 def _list_coverage(result: GateResult) -> Iterator[Remark]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 
-from fake_kube import resources
 from harness.cluster.switches import OVS_APP
 from harness.cluster.view import OmittedWorkers
 from harness.emulator.kubectl import KubectlArguments, NeedsRealKubectl, parse_arguments, parse_resource
@@ -42,7 +41,7 @@ def is_independent(command: str, label_key: str) -> bool:
             return "".join(arguments.names[1:2]) in ("nb", "sb", "nbctl")
         if verb == "rollout":
             resource, _, _ = parse_resource(arguments.names[2:])
-            return resource is not resources.DAEMONSETS or "timeout" not in arguments.options
+            return resource.kind != "DaemonSet" or "timeout" not in arguments.options
         if verb in _SELECTING_VERBS:
             return _selects_no_workers(arguments, label_key)
     except NeedsRealKubectl:
@@ -55,9 +54,9 @@ def _selects_no_workers(arguments: KubectlArguments, label_key: str) -> bool:
     requirements = [part.partition("=") for part in arguments.options.get("selector", "").split(",")]
     # A selector with another operator, such as != or notin, has no key that is equal to these.
     labels = {key: value.removeprefix("=") for key, _, value in requirements}
-    if resource is resources.NODES:
+    if resource.kind == "Node":
         return bool(name) or label_key in labels
-    if resource is resources.PODS:
+    if resource.kind == "Pod":
         has_leader_label = any(labels.get(f"ovn-{role}-leader") == "true" for role in ("nb", "sb", "northd"))
         return bool(name) or has_leader_label or labels.get("app", OVS_APP) != OVS_APP
-    return resource is resources.DEPLOYMENTS
+    return resource.kind == "Deployment"
