@@ -22,6 +22,7 @@ from typing import Any
 from harness import __version__, tape
 from harness.cluster import Versions
 from harness.cluster.sizes import DatabaseSizes
+from harness.cluster.spec import ClusterSpec, override_versions
 from harness.errors import BadInput, parsing_file
 from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest
@@ -31,7 +32,6 @@ from harness.util.decoding import decode_text
 from harness.util.files import MIB, read_bounded
 from harness.util.typed_json import Conversion, TypedJson
 lazy from harness.cli.output import print_message, write_atomically
-lazy from harness.cluster.spec import ClusterSpec, override_versions
 lazy from harness.gate.scripts import FAILED_CALL
 lazy from harness.operations.settings import state_directory
 lazy from harness.rehearsal.lab_setup import open_lab

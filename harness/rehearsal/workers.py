@@ -112,15 +112,19 @@ def needs_all_workers(steps: Sequence[Step]) -> bool:
     return is_rolling
 
 
-def derive_restarts(measured: SwitchRestarts | None, plan: Plan | None, view: ClusterView) -> SwitchRestarts | None:
-    """Return ``measured`` with the concurrent restarts of the whole cluster. Its totals include all workers already."""
-    if measured is None or plan is None or view.omitted_workers is None or measured.max_concurrent <= 1:
+def derive_restarts(measured: SwitchRestarts | None, plan: Plan | None) -> SwitchRestarts | None:
+    """Return the restarts of the whole cluster. The totals in ``measured`` already count each omitted worker."""
+    if measured is None or plan is None or measured.max_concurrent <= 1 or not measured.omitted_workers:
         return measured
-    concurrent = measured.max_concurrent + len(view.omitted_workers.nodes)
+    concurrent = measured.max_concurrent + measured.omitted_workers
+    batch_sizes = [step.at_once for step in plan.steps if isinstance(step, RestartOutdated)]
     if not any(isinstance(step, DeletePods) and step.app in SWITCH_APPS for step in plan.steps):
-        batch_size = max((step.at_once for step in plan.steps if isinstance(step, RestartOutdated)), default=1)
-        concurrent = min(concurrent, max(batch_size, measured.max_concurrent))
-    return replace(measured, max_concurrent=concurrent)
+        return replace(measured, max_concurrent=min(concurrent, max([measured.max_concurrent, *batch_sizes])))
+    with_handover = measured.with_handover
+    if not batch_sizes and with_handover > measured.omitted_workers:
+        # The lab's short rollout reached the stand-in before the deletion. A real rollout would not get that far.
+        with_handover -= measured.omitted_workers
+    return replace(measured, with_handover=with_handover, max_concurrent=concurrent)
 
 
 def derive_omitted_seconds(step: Step, measured: float, view: ClusterView) -> float:
