@@ -87,7 +87,12 @@ class BadInput(OvnswapError):
     exit_code = ExitCode.USAGE
 
 
-_PARSER_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, AssertionError, RecursionError)
+def build_nesting_error(name: str) -> BadInput:
+    """Return the error for a RecursionError that a parser raised for the input ``name``."""
+    return BadInput(f"{name} is nested too deeply", why="the limit of its parser", todo="check the file's brackets")
+
+
+_PARSER_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, AssertionError)
 
 
 @contextmanager
@@ -98,6 +103,8 @@ def parsing_file(name: str) -> Iterator[None]:
     """
     try:
         yield
+    except RecursionError:
+        raise build_nesting_error(name) from None
     except _PARSER_ERRORS as error:
         seen = f"cannot parse {name}: the file is damaged or has an unsupported format"
         why = " ".join(str(error).split())[:200] if isinstance(error, ValueError) else ""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import gc
 import importlib
+import io
 import re
 import shlex
 import sys
@@ -166,6 +168,9 @@ class Application(click.Group):
     ) -> NoReturn:
         """Run the command line ``args`` and exit. This raises only SystemExit."""
         extra["standalone_mode"] = False
+        if isinstance(sys.stdout, io.TextIOWrapper):
+            # The output names the user's files, whose names need not be valid in its encoding.
+            sys.stdout.reconfigure(errors="backslashreplace")
         try:
             with interruptible():
                 code = super().main(args, prog_name or _program_name(), **extra)
@@ -213,6 +218,11 @@ def _report_error(error: BaseException) -> int:
         case MemoryError():
             _show_traceback(error)
             print_message("ovnswap: out of memory -> close other programs, or use a machine with more memory")
+            return ExitCode.FAILED
+        case OSError(errno=errno.ENOSPC | errno.EDQUOT | errno.EFBIG):
+            _show_traceback(error)
+            todo = "free up disk space, or set TMPDIR and XDG_STATE_HOME to directories on another disk"
+            print_message(f"ovnswap: cannot write {error.filename or 'a temporary file'}: {error.strerror} -> {todo}")
             return ExitCode.FAILED
         case WaitTimeout() | OSError():
             if not isinstance(error, WaitTimeout):

@@ -28,6 +28,7 @@ lazy from harness.report.plan_text import plan_lines
 lazy from harness.report.run_live import LiveReporter, PlainReporter, Reporter
 lazy from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
 lazy from harness.report.status_text import format_checklist
+lazy from harness.util import limits
 
 
 def terminal_callbacks(options: RunOptions) -> Callbacks:
@@ -48,7 +49,7 @@ def terminal_callbacks(options: RunOptions) -> Callbacks:
 
 def read_receipt(path: Path) -> str:
     """Read the rehearsal receipt (the saved result of ``rehearse``) from ``path``, or from stdin if it is ``-``."""
-    return TextFiles().read(str(path), "--require-rehearsal")
+    return TextFiles().read(str(path), "--require-rehearsal", limits.RECEIPT)
 
 
 def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = "") -> None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-lazy from harness.cli.output import make_directory, print_message, write_atomically
+lazy from harness.cli.output import make_directory, print_message
 lazy from harness.gate.controllers import campaign
 lazy from harness.gate.controllers.controller import Controller
 lazy from harness.gate.result import ControllerReport
 lazy from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
+lazy from harness.util.output_files import write_atomically
 
 
 def run_controller_gate(
@@ -20,6 +21,9 @@ def run_controller_gate(
     if result.logs:
         make_directory(settings.log_directory)
     for path, output in result.logs.items():
-        write_atomically(path, output)
+        try:
+            write_atomically(path, output)
+        except OSError as error:  # The verdict matters more than its logs.
+            print_message(f"note: cannot write {path}: {error.strerror}")
     lines = (*result.lines, *format_uncopied(settings.spec))
     return replace(result, lines=lines, data={**result.data, **serialize_uncopied(settings.spec)})

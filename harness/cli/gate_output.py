@@ -8,11 +8,12 @@ from pathlib import Path
 from harness.cli.replay_records import RECORDS_FILE, save_records
 from harness.errors import BadInput
 lazy from harness.cli.options.gate import GateOptions
-lazy from harness.cli.output import print_message, write_atomically
+lazy from harness.cli.output import print_message
 lazy from harness.gate.report.github import SUMMARY_LIMIT
 lazy from harness.gate.report.text import build_replay_arguments
 lazy from harness.gate.result import GateResult
 lazy from harness.report.page import Page, render
+lazy from harness.util.output_files import append_text, write_atomically
 
 REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html", RECORDS_FILE)
 
@@ -50,8 +51,6 @@ def write_reports(
             print_message(f"report written to {directory}")
         if job_summary is not None:
             existing_size = job_summary.stat().st_size if job_summary.exists() else 0
-            with job_summary.open("a", encoding="utf-8") as stream:
-                stream.write(format_summary(SUMMARY_LIMIT - existing_size))
+            append_text(job_summary, format_summary(SUMMARY_LIMIT - existing_size))
     except OSError as error:
-        path = error.filename or directory or job_summary
-        raise BadInput(f"cannot write {path}: {error.strerror}", todo="choose another path") from None
+        raise BadInput(f"cannot write {error.filename}: {error.strerror}", todo="choose another path") from None

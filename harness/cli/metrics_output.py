@@ -11,9 +11,10 @@ import click
 from harness.errors import BadInput, OvnswapError
 lazy from harness.cli.inputs.cluster_source import ClusterSource
 lazy from harness.cli.inputs.snapshot import print_assumptions, take_snapshot
-lazy from harness.cli.output import ReaderGone, print_message, write, write_atomically
+lazy from harness.cli.output import ReaderGone, print_message, write
 lazy from harness.report.prometheus import format_failed_collection, format_metrics
 lazy from harness.report.status import StatusReport, build_status_report
+lazy from harness.util.output_files import write_atomically
 
 
 def export_metrics(context: click.Context, path: Path | None, *, skips_damaged_files: bool) -> StatusReport:

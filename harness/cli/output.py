@@ -9,7 +9,6 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from pathlib import Path
 
 import click
@@ -17,7 +16,7 @@ lazy import yaml
 lazy from rich.console import Console
 
 from harness.errors import BadInput, OvnswapError
-from harness.util.terminal_text import printable
+from harness.util.quoting import escape_log_line, escape_workflow_commands
 lazy from harness.cli.inputs.files import contains_cluster_state
 lazy from harness.cli.protected_files import check_not_protected
 lazy from harness.cli.suggestions import add_cluster_arguments, command_that_reads
@@ -25,6 +24,7 @@ lazy from harness.report import terminal
 lazy from harness.report.layout import wrap_if_prose
 lazy from harness.report.plan_text import StyledLine
 lazy from harness.report.wording import format_remediation
+lazy from harness.util.output_files import write_user_file
 
 BROKEN_PIPE_EXIT_CODE = 141
 """The exit code if stdout's reader has closed the pipe. Shells report the same code for SIGPIPE."""
@@ -55,7 +55,7 @@ def print_message(line: str) -> None:
     """
     if sys.stderr is not None:
         with contextlib.suppress(OSError):
-            text = printable(add_cluster_arguments(line.rstrip()))
+            text = escape_log_line(add_cluster_arguments(line.rstrip()))
             click.echo("\n".join(wrap_if_prose(text)) if os.isatty(2) else text, file=sys.stderr)
 
 
@@ -77,7 +77,7 @@ def show(lines: Sequence[str] | Sequence[StyledLine], path: Path | None) -> None
         with _handle_stdout_errors():
             console.print(terminal.colorize(lines), crop=False)
     else:
-        write("\n".join(map(str, lines)), path)
+        write(escape_workflow_commands("\n".join(map(str, lines))), path)
 
 
 @contextlib.contextmanager
@@ -128,14 +128,16 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
 def write(text: str, path: Path | None, *, folds: bool = False, is_private: bool = False) -> None:
     """Write ``text`` to the file ``path``, or to stdout if ``path`` is None.
 
-    If ``folds`` is true, long lines of prose are wrapped on a terminal. If ``is_private`` is true, only the owner can
-    read a new file. Raises :class:`BadInput` if the file cannot be written.
+    If ``folds`` is true, the text is prose, whose long lines are wrapped on a terminal. If ``is_private`` is true,
+    only the owner can read a new file. Raises :class:`BadInput` if the file cannot be written.
     """
     context = click.get_current_context(silent=True)
     if context is not None and AS_YAML in context.meta and text.startswith("{"):
         text = yaml.safe_dump(json.loads(text), sort_keys=False, allow_unicode=True)
     if not text.endswith("\n"):
         text += "\n"
+    if folds:
+        text = escape_workflow_commands(text)
     if path is None:
         if folds and os.isatty(1):
             text = "\n".join(part for line in text.split("\n") for part in wrap_if_prose(line))
@@ -143,8 +145,7 @@ def write(text: str, path: Path | None, *, folds: bool = False, is_private: bool
             click.echo(text, nl=False)
         return
     try:
-        with open(path, "w", encoding="utf-8", opener=partial(os.open, mode=0o600 if is_private else 0o666)) as file:
-            file.write(text)
+        write_user_file(path, text, is_private=is_private)
     except OSError as error:
         raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another file") from None
     print_message(f"written to {path}")
@@ -181,21 +182,6 @@ def make_directory(directory: Path | None, file_names: Sequence[str] = ()) -> No
         tempfile.TemporaryFile(dir=directory).close()
     except OSError as error:
         raise BadInput(f"cannot write to {directory}: {error.strerror}", todo="choose another directory") from None
-
-
-def write_atomically(path: Path, text: str, *, mode: int = 0o600) -> None:
-    """Write ``text`` to ``path`` atomically, so that readers see either the old or the complete new file."""
-    handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with os.fdopen(handle, "w", encoding="utf-8") as stream:
-            stream.write(text)
-            stream.flush()
-            os.fsync(stream.fileno())
-            os.fchmod(stream.fileno(), mode)
-        os.replace(name, path)
-    except BaseException:
-        os.unlink(name)
-        raise
 
 
 # -- Terminals. rich is slow to load, so it is imported only when needed. --

@@ -11,8 +11,9 @@ from pathlib import Path
 import click
 
 from harness.errors import BadInput
+from harness.util import limits
 from harness.util.decoding import preview_text
-from harness.util.files import MIB, read_bounded
+from harness.util.files import read_bounded
 lazy from harness.cli.suggestions import ARGUMENTS_KEY
 
 _OUTPUT_PARAMETERS = ("path", "report", "job_summary")
@@ -98,7 +99,7 @@ def _is_manifest(path: Path) -> bool:
 
 def _read_if_possible(path: Path) -> str:
     try:
-        return preview_text(read_bounded(path, 64 * MIB, "a configuration file"))
+        return preview_text(read_bounded(path, limits.MANIFEST))
     except OSError, BadInput:
         return ""
 

@@ -20,7 +20,7 @@ from harness.rehearsal.campaign import (
 )
 from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
 from harness.runner.recorder import RunRecorder
-from harness.util.quoting import clean
+from harness.util.quoting import clean, escape_log_line
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
 lazy from harness.cli.output import (
     ProgressPrinter,
@@ -30,7 +30,6 @@ lazy from harness.cli.output import (
     progress_console,
     status_line,
     write,
-    write_atomically,
     write_with_fallback,
 )
 lazy from harness.cli.replay_records import RECORDS_FILE, save_records
@@ -59,6 +58,7 @@ lazy from harness.report.rehearsal.text import (
     find_worst_failure,
     step_lines,
 )
+lazy from harness.util.output_files import write_atomically
 
 
 @dataclass(frozen=True, slots=True)
@@ -269,7 +269,7 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Basel
     lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=True)
     lines += ["", *step_lines(rehearsal, baseline.plan.steps)]
     try:
-        write_atomically(directory / "report.txt", "\n".join(lines) + "\n")
+        write_atomically(directory / "report.txt", "\n".join(map(escape_log_line, lines)) + "\n")
         page = rehearsal_page(rehearsal, baseline, recordings, origin)
         write_atomically(directory / "report.html", render(page))
         write_atomically(directory / "receipt.json", json_data.dump(fields) + "\n")

@@ -28,21 +28,23 @@ from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
+from harness.util import limits
 from harness.util.decoding import decode_text
-from harness.util.files import MIB, read_bounded
+from harness.util.files import read_bounded
 from harness.util.typed_json import Conversion, TypedJson
-lazy from harness.cli.output import print_message, write_atomically
+lazy from harness.cli.output import print_message
 lazy from harness.gate.scripts import FAILED_CALL
 lazy from harness.operations.settings import state_directory
 lazy from harness.rehearsal.lab_setup import open_lab
 lazy from harness.rehearsal.replay import FinishedRun, compute_run_id
 lazy from harness.runbooks.execution.exports.text import ExportedText
+lazy from harness.util.output_files import write_atomically
 
 RECORDS_FILE = "replays.json"
 FORMAT_VERSION = 1
 MAX_STORED_FILES = 100
 """The number of rehearsals and gates whose failed runs the state directory keeps."""
-MAX_STORED_BYTES = 64 * MIB
+MAX_STORED_BYTES = limits.RECORDED_RUNS.size
 MAX_NODES = 10_000
 """Twice the number of nodes that Kubernetes supports."""
 MAX_MEMBERS = 200
@@ -99,7 +101,7 @@ def digest_code(case: Case, file: str) -> str:
     try:
         if not Path(file).is_file():
             return ""
-        return hashlib.sha256(read_bounded(Path(file), MAX_STORED_BYTES, "a procedure")).hexdigest()
+        return hashlib.sha256(read_bounded(Path(file), limits.PROGRAM)).hexdigest()
     except OSError:
         return ""
 
@@ -197,7 +199,7 @@ def _read_runs(path: Path) -> dict[str, Any]:
     if not path.is_file():
         raise BadInput(f"{path} not found", todo="pass the report directory of a gate or rehearsal that failed")
     try:
-        content = read_bounded(path, MAX_STORED_BYTES, "recorded runs")
+        content = read_bounded(path, limits.RECORDED_RUNS)
     except OSError as error:
         raise BadInput(f"cannot read {path}: {error.strerror}", todo="check its permissions") from None
     with parsing_file(str(path)):

@@ -20,7 +20,8 @@ from typing import Any
 import platformdirs
 
 from harness.errors import BadInput, OvnswapError
-from harness.util.files import MIB, read_bounded
+from harness.util import limits
+from harness.util.files import read_bounded
 
 HOST = "127.0.0.1"
 KUBECONFIG, COMMAND_LOG, INFO_FILE = "kubeconfig", "typed", "lab.json"
@@ -94,7 +95,7 @@ def send_request(folder: Path, what: str, payload: Mapping[str, Any]) -> Any:
     Raise :class:`BadInput` with the server's message if the lab rejects the request.
     """
     try:
-        config = json.loads(read_bounded(folder / KUBECONFIG, MIB, "the kubeconfig of a lab"))
+        config = json.loads(read_bounded(folder / KUBECONFIG, limits.KUBECONFIG))
         url, token = config["clusters"][0]["cluster"]["server"], config["users"][0]["user"]["token"]
         if not url.startswith(f"https://{HOST}:"):
             raise BadInput(

@@ -76,7 +76,7 @@ def state_directory(server: ApiServer) -> Iterator[Path]:
     except OSError as error:
         shutil.rmtree(path, ignore_errors=True)
         raise BadInput(
-            f"cannot write {error.filename}: {error.strerror}", todo="set XDG_STATE_HOME to a writable directory"
+            f"cannot write to {path}: {error.strerror}", todo="set XDG_STATE_HOME to a writable directory"
         ) from None
     try:
         yield path

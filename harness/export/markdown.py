@@ -28,8 +28,10 @@ from harness.report.plan_text import describe_hazards
 from harness.report.status_text import check_lines
 from harness.report.wording import LOWEST_TOLERANCE, TOLERANCE, format_lowest_tolerance, format_tolerance, subject
 from harness.util.durations import format_minutes
+from harness.util.markdown_text import escape_markdown, format_inline_code
 from harness.util.quoting import clean
 
+_COMMAND_IN_PROSE = re.compile("`([^`]+)`")
 _STALL_ADVICE = (
     "If a member fails while both the old and the new node are members, sb can stop receiving changes. "
     "In that case, `ovnswap status` prints the leadership transfer that ends the stall."
@@ -43,28 +45,20 @@ def render_runbook(
 
     ``stalls`` has the longest write stalls of nb and sb in a simulation of the document's commands, if they are known.
     """
-    out = [f"# ovn-central: {escape_prose(subject(plan))}", ""]
+    out = [f"# ovn-central: {_format_prose(subject(plan))}", ""]
     if plan.refusals:
         out += ["**REFUSED: this plan failed its preflight checks. Do not run it.**", ""]
-    out += [f"- **For a lab only, not a real cluster:** {escape_prose(lab)}"] if lab else []
-    out += [f"- Procedure: {escape_prose(plan.procedure)}"]
+    out += [f"- **For a lab only, not a real cluster:** {_format_prose(lab)}"] if lab else []
+    out += [f"- Procedure: {_format_prose(plan.procedure)}"]
     if plan.order:
-        out.append(f"- Order: {escape_prose(plan.order)}")
+        out.append(f"- Order: {_format_prose(plan.order)}")
     out += [f"- Note: {_format_note(note)}" for note in plan.notes]
-    out += [f"- Note: {escape_prose(note)}" for note in describe_hazards(rows)]
-    out += [f"- Check: {escape_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
+    out += [f"- Note: {_format_prose(note)}" for note in describe_hazards(rows)]
+    out += [f"- Check: {_format_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Requested by: ____ Approved by: ____ Change: ____ Time: ____", ""]
     for title, lines in change_request_sections(plan, rows, view, stalls).items():
         out += [f"### {title}", ""]
-        for parts in (clean(line).split("`") for line in lines):  # Commands are enclosed in backticks.
-            out += [
-                "- "
-                + "".join(
-                    inline_code(fragment) if index % 2 else fragment.replace("<", "&lt;")
-                    for index, fragment in enumerate(parts)
-                )
-            ]
-        out += [""]
+        out += [*(f"- {_format_prose(line)}" for line in lines), ""]
     out += _safety_section(plan)
     identity = ClusterIdentity.from_plan(plan, view)
     out += ["### Verify the cluster", "", "\n\n".join(identity.describe_check()), ""]
@@ -84,8 +78,8 @@ def _format_note(note: str) -> str:
     """Escape ``note``. A final Helm command becomes code, because Markdown would drop its backslashes."""
     match = HELM_COMMAND.search(note)
     if match is None:
-        return escape_prose(note)
-    return f"{escape_prose(note[: match.start()])} {inline_code(clean(note[match.start() :]))}".lstrip()
+        return _format_prose(note)
+    return f"{_format_prose(note[: match.start()])} {format_inline_code(clean(note[match.start() :]))}".lstrip()
 
 
 def _safety_section(plan: Plan) -> list[str]:
@@ -99,42 +93,39 @@ def _safety_section(plan: Plan) -> list[str]:
         out += [_STALL_ADVICE, ""]
     if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
         out += ["This runbook does not enforce the following rules, but `ovnswap apply` does:", ""]
-        out += [*(f"- {escape_prose(line)}" for line in unenforced), ""]
+        out += [*(f"- {_format_prose(line)}" for line in unenforced), ""]
     return out
 
 
-def escape_prose(text: str) -> str:
-    """Return ``text`` on one line with ``<`` escaped, because Markdown passes HTML through."""
-    return clean(text).replace("<", "&lt;")
-
-
-def inline_code(text: str) -> str:
-    """Format ``text`` as inline code, delimited by more backticks than its longest run of them (CommonMark 6.1)."""
-    fence = "`" * (1 + max((len(run) for run in re.findall("`+", text)), default=0))
-    blank = " " if len(fence) > 1 else ""
-    return f"{fence}{blank}{text}{blank}{fence}"
+def _format_prose(text: str) -> str:
+    """Escape ``text``, except that the commands between backticks become inline code."""
+    parts = _COMMAND_IN_PROSE.split(clean(text))
+    return "".join(
+        format_inline_code(part) if index % 2 else re.sub(r"\S(?:.*\S)?", lambda match: escape_markdown(match[0]), part)
+        for index, part in enumerate(parts)
+    )
 
 
 def _step_section(
     number: int, row: StepForecast, lines: tuple[CommandLine, ...], rollback: Rollback, view: ClusterView
 ) -> list[str]:
     step = row.step
-    out = [f"## {number}. {escape_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
+    out = [f"## {number}. {_format_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
     in_code_block = False
     for line in lines:
         introduction = line.manual_reason or line.purpose
         if introduction or not in_code_block:
             out += ["```"] if in_code_block else []
-            out += [f"{escape_prose(introduction[0].upper() + introduction[1:])}:"] if introduction else []
+            out += [f"{_format_prose(introduction[0].upper() + introduction[1:])}:"] if introduction else []
             out.append("```bash")
         out.append(line.command)
         # End the code block wherever the reader must check or act.
         in_code_block = not (line.until or introduction)
         out += [] if in_code_block else ["```"]
         hint = line.until if line.is_instruction else f"wait until {line.until}"
-        out += [f"{escape_prose(hint[0].upper() + hint[1:])}."] if line.until else []
+        out += [f"{_format_prose(hint[0].upper() + hint[1:])}."] if line.until else []
     out += ["```"] if in_code_block else []
-    out.append(f"- [ ] Done when: {escape_prose(step.done_when(view))} (within {step.deadline:g} s)")
+    out.append(f"- [ ] Done when: {_format_prose(step.done_when(view))} (within {step.deadline:g} s)")
     after = format_tolerance(row.after)
     during = format_tolerance(row.during)
     out.append(f"- {TOLERANCE.capitalize()}: {after}" + (f" (during the step: {during})" if during != after else ""))
@@ -142,11 +133,11 @@ def _step_section(
         alternative = ", or follow the rollback now" if rollback.restores_members else ""
         out.append(f"- **Do not stop here.** Continue with the next step immediately{alternative}.")
     if rollback.command:
-        out.append(f"- Rollback: {inline_code(rollback.command)}")
+        out.append(f"- Rollback: {format_inline_code(rollback.command)}")
     elif rollback.needs_reverse_plan:
-        out.append(f"- Rollback: {rollback.advice} (see [Rollback](#rollback))")
+        out.append(f"- Rollback: {_format_prose(rollback.advice)} (see [Rollback](#rollback))")
     elif rollback.advice:
-        out.append(f"- Rollback: {escape_prose(rollback.advice)}")
+        out.append(f"- Rollback: {_format_prose(rollback.advice)}")
     return [*out, ""]
 
 

@@ -20,10 +20,9 @@ from harness.rehearsal import receipt
 from harness.rehearsal.depth import Depth
 from harness.runner import Pace
 from harness.runner.runner import procedure_option
+from harness.util import limits
 from harness.util.decoding import decode_text
-from harness.util.files import MIB, read_bounded
-
-MAX_RECEIPT_BYTES = 256 * MIB
+from harness.util.files import read_bounded
 
 
 def replan(
@@ -91,7 +90,7 @@ def read_receipt_file(path: Path) -> str:
     Raises :class:`BadInput` if the file cannot be read.
     """
     try:
-        return decode_text(read_bounded(path, MAX_RECEIPT_BYTES, "a receipt"), str(path))
+        return decode_text(read_bounded(path, limits.RECEIPT), str(path))
     except OSError as error:
         raise BadInput(f"cannot read {path}", why=error.strerror or str(error), todo="check the path") from None
 

@@ -57,7 +57,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.report.status import StatusReport, build_status_report
-from harness.util.files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan
+from harness.util.files import TextFiles, display_name, reject_saved_plan
 
 SUPPORTED_INPUTS = (
     "a cluster file, the output of kubectl ko nb status and kubectl ko sb status, or a member's database files"
@@ -148,9 +148,7 @@ def spec_from_files(
         if path != "-" and os.path.isfile(path):  # A pipe can be read only once.
             # Ignore read errors here. The file is then read as text below, which reports the error.
             with suppress(OSError), Path(path).open("rb") as file:
-                is_database = (
-                    database_files.is_database(file.read(16)) and Path(path).stat().st_size <= MAX_INPUT_BYTES * 4
-                )
+                is_database = database_files.is_database(file.read(16))
         if is_database:
             ovs = override_versions(read_defaults(), None, options.kube_ovn, options.ovs).ovs
             databases.append(database_files.summarize_file(Path(path).absolute(), ovs))

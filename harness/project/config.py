@@ -15,15 +15,16 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.errors import BadInput
+from harness.errors import BadInput, build_nesting_error
 from harness.migrations import migrate_project_file
 from harness.project.find import CONFIG_FILE
 from harness.project.procedure_modules import parse_module
 from harness.runbooks.stated_nodes import NODE_NAME_PATTERN, parse_new_nodes
 from harness.runbooks.stub_rules import parse_stubs
+from harness.util import limits
 from harness.util.decoding import decode_text
+from harness.util.files import read_bounded
 
-MAX_CONFIG_BYTES = 1 << 20
 MAX_MEMBERS = 9
 MAX_STALL_LIMIT = 3600
 _FORMAT = 1
@@ -164,15 +165,14 @@ def format_config(cluster: Mapping[str, str | int | None]) -> str:
 
 def _read_toml(path: Path, name: str) -> dict[str, Any]:
     try:
-        with path.open("rb") as file:
-            content = file.read(MAX_CONFIG_BYTES + 1)
+        content = read_bounded(path, limits.SETTINGS)
     except OSError as error:
         raise BadInput(f"cannot read {name}: {error.strerror}", todo="check the path and its permissions") from None
-    if len(content) > MAX_CONFIG_BYTES:
-        raise BadInput(f"{name} is larger than {MAX_CONFIG_BYTES >> 20} MiB", todo="check that it is the right file")
     try:
         return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_text(content, name)))
-    except (ValueError, RecursionError) as error:
+    except RecursionError:
+        raise build_nesting_error(name) from None
+    except ValueError as error:
         todo = 'put releases, paths and the names of procedures in quotes, as in kube-ovn = "v1.16.2"'
         raise BadInput(f"{name} is not valid TOML", why=str(error)[:200], todo=todo) from None
 

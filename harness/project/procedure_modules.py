@@ -11,7 +11,8 @@ from pathlib import Path
 from harness.errors import BadInput
 from harness.procedures.custom.python_procedure import VERBS, infer_verb
 from harness.procedures.plan import is_python_procedure
-from harness.util.files import MIB, read_bounded
+from harness.util import limits
+from harness.util.files import read_bounded
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +48,7 @@ def module_name(path: Path) -> str:
 def parse_module(path: Path) -> Module:
     """Parse a source file. Raise :class:`BadInput` if it is unreadable or is not valid Python."""
     try:
-        tree = ast.parse(read_bounded(path, 16 * MIB, "a Python module"), str(path))
+        tree = ast.parse(read_bounded(path, limits.PYTHON_MODULE), str(path))
     except (OSError, SyntaxError, ValueError, RecursionError) as error:
         raise BadInput(f"cannot parse {path}", why=str(error), todo="fix the file") from None
     name = module_name(path)

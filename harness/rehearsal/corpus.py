@@ -28,8 +28,9 @@ from harness.procedures.plan import Plan, Target, parse_versions
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
+from harness.util import limits
 from harness.util.decoding import decode_text
-from harness.util.files import MIB, read_bounded
+from harness.util.files import read_bounded
 
 FORMAT_VERSION = 2
 """The file format version. Increment it when the meaning of a field changes."""
@@ -107,7 +108,7 @@ def load(directory: Path) -> tuple[CorpusEntry, ...]:
 def read(path: Path) -> CorpusEntry:
     """Load one entry. Raises :class:`BadInput` if the file is invalid."""
     try:
-        data = upgrade_corpus_entry(json.loads(decode_text(read_bounded(path, 16 * MIB, "a corpus entry"), str(path))))
+        data = upgrade_corpus_entry(json.loads(decode_text(read_bounded(path, limits.CORPUS_ENTRY), str(path))))
         _check_fields(data, _ENTRY_FIELDS, "an entry")
         if data["format"] != FORMAT_VERSION:
             raise ValueError(f"unsupported format version {data['format']!r}, expected {FORMAT_VERSION}")

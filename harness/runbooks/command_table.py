@@ -262,6 +262,18 @@ class UnrecognizedLine:
     """Whether the file may only mention the command, for example in a sentence. No lab runs such a command."""
     is_interpreter_limit: bool = False
     """Whether the interpreter reached its limit on loops or on the size of a value at this line."""
+    exceeded_limit: str = ""
+    """The limit at which the analysis stopped. The line itself may be valid, and ``expected`` then holds the advice."""
+
+    def describe(self, width: int) -> str:
+        """Return the problem, with at most ``width`` characters of the line."""
+        if self.exceeded_limit:
+            return f"limit exceeded: {self.exceeded_limit}"
+        return f"not understood: {self.text[:width]}"
+
+    @property
+    def fix(self) -> str:
+        return self.expected if self.exceeded_limit else f"expected {self.expected}"
 
 
 @dataclass(frozen=True, slots=True)

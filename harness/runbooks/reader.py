@@ -370,10 +370,12 @@ def read_saved_plan(data: bytes, name: str) -> tuple[Plan, tuple[int, ...]] | No
 
 def _no_recognized_command_error(name: str, unclear: Sequence[UnrecognizedLine]) -> BadInput:
     first = unclear[0]
+    if unclear[-1].exceeded_limit:
+        return build_not_understood_error(name, unclear)
     return BadInput(
         f"{name}:{first.line}: no command in this file is understood ({len(unclear)} found), starting with: "
         f"{first.text[:80]}",
-        todo=f"expected {first.expected}{suggest_sandbox(name)}",
+        todo=f"{first.fix}{suggest_sandbox(name)}",
         kind=ReadFailure.NO_RECOGNIZED_COMMAND,
     )
 
@@ -382,6 +384,8 @@ def _unknown_purpose_error(
     name: str, commands: Sequence[RunbookCommand], unclear: Sequence[UnrecognizedLine]
 ) -> BadInput:
     """Return the error for a file whose purpose is unknown because it neither kicks nor labels a node."""
+    if unclear and unclear[-1].exceeded_limit:  # The purpose may be in the part that was not analyzed.
+        return build_not_understood_error(name, unclear)
     if not unclear and all(call.verb in (*READ_ONLY_VERBS, "backup", "sleep") for call in commands):
         return source_file.NotARunbook(
             f"{name} is not a runbook: it only reads the cluster's state or creates backups",
@@ -405,7 +409,7 @@ def _unknown_purpose_error(
     if unclear:
         lines = f"{len(unclear)} other commands are" if len(unclear) > 1 else "one other command is"
         seen += f", and {lines} not understood, starting at line {unclear[0].line}: {unclear[0].text[:80]}"
-        todo = f"expected {unclear[0].expected}{suggest_sandbox(name)}"
+        todo = f"{unclear[0].fix}{suggest_sandbox(name)}"
         return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNRECOGNIZED_LINE)
     todo = f"see ovnswap explain supported-commands{suggest_sandbox(name)}"
     return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNKNOWN_PURPOSE)

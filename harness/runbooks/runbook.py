@@ -147,10 +147,10 @@ class Runbook:
 
 
 def build_not_understood_error(name: str, unclear: Sequence[UnrecognizedLine]) -> BadInput:
-    first = unclear[0]
+    first = next((line for line in unclear if line.exceeded_limit), unclear[0])
     more = f" (and {len(unclear) - 1} more)" if len(unclear) > 1 else ""
-    seen = f"{name}:{first.line}: not understood: {first.text[:120]}{more}"
-    return BadInput(seen, todo=f"expected {first.expected}{suggest_sandbox(name)}", kind=ReadFailure.UNRECOGNIZED_LINE)
+    seen = f"{name}:{first.line}: {first.describe(120)}{more}"
+    return BadInput(seen, todo=f"{first.fix}{suggest_sandbox(name)}", kind=ReadFailure.UNRECOGNIZED_LINE)
 
 
 def suggest_sandbox(name: str, text: str = "") -> str:

@@ -94,6 +94,8 @@ def _is_ignored(words: list[str]) -> bool:
 class _TooManyCommands(Endless):
     """The file runs more commands than the tracer records."""
 
+    advice = "move each procedure to a file of its own, or shorten its loops"
+
 
 class TraceInput(NamedTuple):
     """The file to trace.
@@ -154,6 +156,8 @@ class CommandTracer(RunbookInterpreter):
         They are used to detect a loop that repeats them.
         """
         self._last: TracedCommand | None = None
+        self._command_count = self._part_start = 0
+        """The number of commands in the finished parts, and the index of the current part's first record."""
         self._ids: dict[str, str] = {}
         self._ignored_failures = Counter[tuple[int, ...]]()
         self._picked = ""
@@ -179,6 +183,7 @@ class CommandTracer(RunbookInterpreter):
             self.records.append(TracedCommand(part))
             return
         self._part, mark, frozen, first = part, len(self.records), self.clock.frozen, part.text.partition("\n")[0]
+        self._part_start = mark
         self.clock.frozen |= bool(part.aside)
         if self.page:
             self._since.clear()
@@ -190,6 +195,7 @@ class CommandTracer(RunbookInterpreter):
                 self._record_unrecognized(self.shell, "commands that finish within two hours")
             raise
         recorded, self.clock.frozen = [entry.found for entry in self.records[mark:]], frozen
+        self._command_count += 0 if part.aside else len(recorded)
         if part.aside:
             is_mutating = any(
                 not isinstance(entry, RunbookCommand) or entry.verb not in READ_ONLY_VERBS for entry in recorded
@@ -215,11 +221,18 @@ class CommandTracer(RunbookInterpreter):
             return error.code
         if self._muted:
             raise error
-        expected = f"a command that the interpreter supports ({error})"
-        is_interpreter_limit = isinstance(error, Endless) and not isinstance(error, _TooManyCommands)
-        self._record_unrecognized(shell, expected, is_interpreter_limit=is_interpreter_limit)
         if isinstance(error, Endless):
+            line, text = self._current_line(shell)
+            stop = UnrecognizedLine(
+                line,
+                text.partition("\n")[0],
+                error.advice,
+                is_interpreter_limit=not isinstance(error, _TooManyCommands),
+                exceeded_limit=str(error),
+            )
+            self.records.append(TracedCommand(stop))
             raise Over(error)
+        self._record_unrecognized(shell, f"a command that the interpreter supports ({error})")
         self._leave_failing_loop(shell)
         return 2
 
@@ -251,12 +264,10 @@ class CommandTracer(RunbookInterpreter):
             else (self._part.line, self._part.text)
         )
 
-    def _record_unrecognized(self, shell: Shell, expected: str, *, is_interpreter_limit: bool = False) -> None:
+    def _record_unrecognized(self, shell: Shell, expected: str) -> None:
         line, text = self._current_line(shell)
         if not any(isinstance(record.found, UnrecognizedLine) and record.found.line == line for record in self.records):
-            first_line = text.partition("\n")[0]
-            unrecognized = UnrecognizedLine(line, first_line, expected, is_interpreter_limit=is_interpreter_limit)
-            self.records.append(TracedCommand(unrecognized))
+            self.records.append(TracedCommand(UnrecognizedLine(line, text.partition("\n")[0], expected)))
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
         """Open a shell in the pod or node ``name``. If the lab has no such pod or node, use the target node or its pod.
@@ -429,8 +440,9 @@ class CommandTracer(RunbookInterpreter):
                 record.held = True
                 raise LoopControl("break")
             return changes
-        if len(self.records) > MAX_COMMANDS:
-            raise _TooManyCommands(f"more than {MAX_COMMANDS} commands")
+        # Headings and mentions are recorded too, but do not count as commands.
+        if self._command_count + len(self.records) - self._part_start >= MAX_COMMANDS:
+            raise _TooManyCommands(f"the file runs more than {MAX_COMMANDS:,} commands")
         output = tuple(output_line for _, output_line in self._part.output)
         seen = self._part.is_output_checked or (self.page and not self._is_unattended)
         if isinstance(parsed, str) and (advice := suggest_stubs([MissingProgram(call.name)])):

@@ -16,10 +16,9 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.migrations import upgrade_journal
-from harness.util import files
-from harness.util.files import MIB, read_bounded
-
-MAX_JOURNAL_BYTES = 256 * MIB
+from harness.util import files, limits
+from harness.util.files import read_bounded
+from harness.util.output_files import encode_output
 
 
 class Journal(Protocol):
@@ -42,6 +41,7 @@ class FileJournal:
         self._on_error = complain
         self._has_started = self._failing = False
         self.run_fields: dict[str, Any] = {}
+        self._is_new = not os.path.lexists(path)
         self._file = files.open_private(path, os.O_RDWR | os.O_APPEND)
         self._unwritten = b""
         with suppress(OSError):  # The file may be empty, or not a regular file.
@@ -62,6 +62,7 @@ class FileJournal:
         except OSError as error:
             if self._on_error is None or not self._has_started:
                 self._unwritten = b"" if self._on_error else self._unwritten
+                self._failing = True
                 raise
             if not self._failing:
                 self._on_error(error)
@@ -74,12 +75,16 @@ class FileJournal:
             self._write({"event": event, **values})
 
     def _write(self, values: Mapping[str, Any]) -> None:
-        self._unwritten += json.dumps(values, ensure_ascii=False).encode() + b"\n"
+        self._unwritten += encode_output(json.dumps(values, ensure_ascii=False)) + b"\n"
         while self._unwritten:
             self._unwritten = self._unwritten[os.write(self._file, self._unwritten) :]
 
     def close(self) -> None:
         if self._file >= 0:
+            # A full disk can refuse the first line. The empty file would look like a damaged journal.
+            if self._is_new and self._failing and not os.fstat(self._file).st_size:
+                with suppress(OSError):
+                    self.path.unlink()
             os.close(self._file)
             self._file = -1
 
@@ -96,7 +101,7 @@ def read(path: Path) -> tuple[list[dict[str, Any]], int]:
     Raises OSError if the file cannot be read, and :class:`harness.errors.BadInput` if it is too large.
     """
     events, invalid_lines = [], 0
-    for line in io.BytesIO(read_bounded(path, MAX_JOURNAL_BYTES, "a journal")):
+    for line in io.BytesIO(read_bounded(path, limits.JOURNAL)):
         try:
             event = json.loads(line)
         except ValueError, RecursionError:

@@ -10,7 +10,6 @@ import posixpath
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import lru_cache
-from itertools import islice
 from typing import Protocol
 
 from tree_sitter import Node
@@ -110,7 +109,9 @@ class WordExpander:
                 result.append(word)
                 continue
             marked = "".join([await self.expand_marked(part) for part in parts])
-            for text in islice(_expand_braces(marked), MAX_BRACE_WORDS):
+            for count, text in enumerate(_expand_braces(marked), 1):
+                if count > MAX_BRACE_WORDS:
+                    raise Unknown(f"a brace expansion has more than {MAX_BRACE_WORDS:,} words")
                 self._shell.check_size_limits(len(text) + 200 * text.count(_GAP))
                 for field in filter(None, text.split(_GAP)):
                     result += self._match_files(field) or [remove_quote_marks(field)]

@@ -253,6 +253,7 @@ async def read_input(call: ProgramCall, paths: list[str], limit: int = 0) -> byt
     serialize = partial(as_prefix, count=limit) if limit > 0 else as_bytes
     content = b""
     for path in paths or ["-"]:
+        call.shell.check_stream_size(len(content))
         try:
             content += serialize(call.shell.files.read(path)) if path != "-" else await call.streams.read()
         except NoFile as problem:

@@ -35,6 +35,8 @@ class ControlSocket:
 
 
 FileContent = bytes | Disk | SavedHeader | ControlSocket
+MAX_FILE_TREE_BYTES = 256 << 20
+"""The maximum total size of the files that scripts write on one machine or in one container."""
 RUN_DIRECTORY = "/run/ovn"
 DEFAULT_DIRECTORIES = (
     *("/bin", "/etc", "/home", "/root", "/run/ovn", "/tmp", "/usr/bin"),
@@ -48,6 +50,10 @@ class NoFile(Exception):
 
 class NotSimulated(NoFile):
     """The operation would succeed on a real node, but the lab cannot simulate it."""
+
+
+class FileTreeFull(NotSimulated):
+    """A write would exceed :data:`MAX_FILE_TREE_BYTES`."""
 
 
 FILE_NOT_FOUND_MESSAGE = "No such file or directory"
@@ -116,6 +122,9 @@ class FileTree:
         return self._files[path]
 
     def write(self, path: str, content: FileContent) -> None:
+        others = (other for name, other in self._files.items() if name != path)
+        if sum(len(data) for data in (content, *others) if isinstance(data, bytes)) > MAX_FILE_TREE_BYTES:
+            raise FileTreeFull(f"the files of a simulated machine are larger than {MAX_FILE_TREE_BYTES >> 20} MiB")
         self._files[path] = content
 
     def remove(self, path: str) -> None:

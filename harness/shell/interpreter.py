@@ -22,11 +22,13 @@ from harness.shell.cmdline import bash_grammar
 from harness.shell.errors import MissingProgram, Unknown, UnsupportedRequest
 from harness.shell.expansion import Unset, WordExpander, glob_to_regex, remove_quote_marks
 from harness.shell.expressions import MAX_VALUE_LENGTH
-from harness.shell.filesystem import NoFile, NotSimulated, ProcessFiles, as_bytes
+from harness.shell.filesystem import FileTreeFull, NoFile, NotSimulated, ProcessFiles, as_bytes
 
 OutputWriter = Callable[[bytes], None]
 MAX_LOOP_ITERATIONS = 10_000
 """The maximum number of iterations of a loop."""
+MAX_STREAM_BYTES = 16 * MAX_VALUE_LENGTH
+"""The maximum size of the data in a pipe or redirection, which may be a whole database file."""
 WORK_BUDGET, STEP_COST, MAX_CALL_DEPTH = 64_000_000, 200, 40
 """Limits that stop a runaway script.
 
@@ -39,14 +41,21 @@ Sleep = Callable[[float], Awaitable[None]]
 
 
 class Endless(Unknown):
-    """A script has exceeded :data:`MAX_LOOP_ITERATIONS` or :data:`WORK_BUDGET`, so it probably never ends."""
+    """A script has exceeded :data:`MAX_LOOP_ITERATIONS` or :data:`WORK_BUDGET`, so it probably never ends.
+
+    The message names the limit.
+    """
+
+    advice = "make sure that the loop ends, or shorten it"
 
 
 class TooLong(Endless):
-    """A value is longer than :data:`MAX_VALUE_LENGTH`.
+    """A value is longer than :data:`MAX_VALUE_LENGTH`, or a stream than :data:`MAX_STREAM_BYTES`.
 
     The script may be correct, but the interpreter cannot continue.
     """
+
+    advice = "produce less data, or run the script with ovnswap gate --sandbox"
 
 
 class LoopControl(Unknown):
@@ -161,9 +170,9 @@ class ShellHooks:
         """
         self.work -= size + STEP_COST
         if max(size, length) > MAX_VALUE_LENGTH:
-            raise TooLong(f"a value larger than {MAX_VALUE_LENGTH >> 10} KiB")
+            raise TooLong(f"a value is larger than {MAX_VALUE_LENGTH >> 20} MiB")
         if self.work < 0:
-            raise Endless("an apparently infinite loop")
+            raise Endless(f"the script has used up its budget of {WORK_BUDGET // STEP_COST:,} operations")
 
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
         if program is not None:
@@ -358,6 +367,10 @@ class Shell:
     def check_size_limits(self, size: int, length: int = 0) -> None:
         self.watcher.spend(size, length)
 
+    def check_stream_size(self, size: int) -> None:
+        if size > MAX_STREAM_BYTES:
+            raise TooLong(f"the data in a pipe or redirection is larger than {MAX_STREAM_BYTES >> 20} MiB")
+
     @contextmanager
     def _override_attributes(self, **changes: object) -> Iterator[None]:
         before = {name: getattr(self, name) for name in changes}
@@ -432,8 +445,9 @@ class Shell:
 
     def _buffer_writer(self, buffer: bytearray) -> OutputWriter:
         def write(data: bytes) -> None:
-            # Count only a sixteenth of the size against the limits, because the output may be a whole database file.
-            self.watcher.spend(len(data) // 16, (len(buffer) + len(data)) // 16)
+            self.check_stream_size(len(buffer) + len(data))
+            # Count only a sixteenth of the size against the budget, because the output may be a whole database file.
+            self.watcher.spend(len(data) // 16)
             buffer.extend(data)
 
         return write
@@ -585,9 +599,8 @@ class Shell:
             if isinstance(problem, NotSimulated) or re.search(
                 r"> *['\"]?/(proc|sys|dev|etc)/", bash_grammar.node_source(redirect)
             ):
-                self.record_unsupported(
-                    f"writing {bash_grammar.node_source(redirect).lstrip('&> ')}: not supported by the lab"
-                )
+                why = problem if isinstance(problem, FileTreeFull) else "not supported by the lab"
+                self.record_unsupported(f"writing {bash_grammar.node_source(redirect).lstrip('&> ')}: {why}")
             where = f"line {self.frames[0].line or 1}: {bash_grammar.node_source(redirect).lstrip('<&> ')}"
             streams.err(f"{self.name}: {where}: {problem}\n".encode())
             return 1
@@ -677,7 +690,7 @@ class Shell:
                 if not control.is_continue:
                     return 0
             await asyncio.sleep(0)  # Let other tasks run.
-        raise Endless("an apparently infinite loop")
+        raise Endless(f"a loop runs {MAX_LOOP_ITERATIONS:,} times or more")
 
     async def _case_statement(self, node: Node, streams: Streams) -> int:
         expander = self._create_expander(streams)

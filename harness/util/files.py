@@ -6,21 +6,20 @@ cluster data are private files.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import sys
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
+from typing import BinaryIO
 
 from harness.errors import BadInput
 from harness.util.decoding import decode_text, sanitize_quoted_output
-
-MAX_INPUT_BYTES = 256 * 1024 * 1024
-"""The maximum input size in bytes, about the JSON of 30,000 pods. A larger file is most likely the wrong one."""
+from harness.util.limits import CLUSTER_FILE, SizeLimit
+from harness.util.terminal_text import printable
 
 STDIN = "-"
-
-MIB = 1024 * 1024
 
 
 class TextFiles:
@@ -29,7 +28,7 @@ class TextFiles:
     def __init__(self) -> None:
         self._stdin_for: str | None = None
 
-    def read(self, path: str, option: str) -> str:
+    def read(self, path: str, option: str, limit: SizeLimit = CLUSTER_FILE) -> str:
         """Return the text of ``path``, where ``-`` means stdin. ``option`` is the option that named it, or "".
 
         Raise :class:`BadInput` if the file is unreadable, too large, empty or not valid text.
@@ -47,14 +46,9 @@ class TextFiles:
             self._stdin_for = purpose
         try:
             with nullcontext(sys.stdin.buffer) if path == STDIN else Path(path).open("rb") as file:
-                data = file.read(MAX_INPUT_BYTES + 1)
+                data = _read_stream(file, limit, f"{option}{name}")
         except OSError as error:
             raise BadInput(f"{option}{name}: {error.strerror or error}", todo="pass a readable file") from None
-        if len(data) > MAX_INPUT_BYTES:
-            raise BadInput(
-                f"{option}{name} is larger than {MAX_INPUT_BYTES >> 20} MiB",
-                todo="limit the kubectl output to one namespace",
-            )
         if not data.strip():
             raise BadInput(f"{option}{name} is empty", todo="check the command that created it")
         return decode_text(sanitize_quoted_output(data), f"{option}{name}")
@@ -62,7 +56,7 @@ class TextFiles:
 
 def display_name(path: str) -> str:
     """Return the name of ``path`` for use in messages."""
-    return "stdin" if path == STDIN else path
+    return "stdin" if path == STDIN else printable(path)
 
 
 def reject_saved_plan(content: str, name: str) -> None:
@@ -73,33 +67,22 @@ def reject_saved_plan(content: str, name: str) -> None:
         )
 
 
-def read_bounded(path: Path, limit: int, kind: str) -> bytes:
-    """Return the content of a file of at most ``limit`` bytes.
-
-    ``kind`` names the expected type of file for the error message, for example "a journal". Raises :class:`BadInput` if
-    the file is larger, and OSError if it cannot be read.
-    """
+def read_bounded(path: Path, limit: SizeLimit) -> bytes:
+    """Return the content of a file. Raise :class:`BadInput` if it exceeds ``limit``, or OSError if it is unreadable."""
     with path.open("rb") as file:
-        # Pipes and devices report a size of 0, so the read itself is limited too.
-        if os.fstat(file.fileno()).st_size <= limit and len(content := file.read(limit + 1)) <= limit:
-            return content
-    raise BadInput(f"{path} is too large", why=f"the limit for {kind} is {limit // MIB} MiB", todo="check the path")
+        return _read_stream(file, limit, str(path))
 
 
-def read_tail(path: Path, limit: int) -> str:
-    """Return the last ``limit`` bytes of a regular file as text."""
-    with path.open("rb") as file:
-        file.seek(max(0, os.fstat(file.fileno()).st_size - limit))
-        return file.read(limit).decode(errors="replace")
+def _read_stream(file: BinaryIO, limit: SizeLimit, name: str) -> bytes:
+    with suppress(io.UnsupportedOperation):  # A stream in memory has no descriptor.
+        limit.check(name, os.fstat(file.fileno()).st_size)
+    # Pipes and devices report a size of 0, so the read itself is limited too.
+    content = file.read(limit.size + 1)
+    limit.check(name, len(content))
+    return content
 
 
 def open_private(path: Path, flags: int) -> int:
     """Open ``path`` and return its descriptor, creating the file and its directory if needed. May raise OSError."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     return os.open(path, flags | os.O_CREAT, 0o600)
-
-
-def write_private(path: Path, content: bytes) -> None:
-    """Write ``content`` to ``path``. Raises OSError."""
-    with open(open_private(path, os.O_WRONLY | os.O_TRUNC), "wb") as file:
-        file.write(content)

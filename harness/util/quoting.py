@@ -1,4 +1,4 @@
-"""Quote external text so that a shell treats it as data."""
+"""Quote external text so that a shell or a CI runner treats it as data."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from harness.util.terminal_text import printable
 NODE_CONDITION = re.compile(r'\[ "\$\(ip addr show to ([\w.:]+)\)" \]')
 """Matches the condition that :func:`restrict_to_node` generates, and captures the address."""
 _SHELL_SAFE_PATTERN = re.compile(r"[\w.,:/@%+=-]*", re.ASCII)
+_WORKFLOW_COMMAND = re.compile(r"(?im)^[^\S\n]*:(?=:[a-z-]+(?: .*)?::)|##(?=\[[a-z]{3}[a-z-]*[\] ])")
+"""Matches the start of a GitHub workflow command. The runner accepts the older form ``##[`` anywhere in a line."""
 
 
 class Expression(str):
@@ -21,6 +23,16 @@ class Expression(str):
 def clean(text: str) -> str:
     """Collapse ``text`` to one line and escape its control characters."""
     return printable(" ".join(text.split()))
+
+
+def escape_workflow_commands(text: str) -> str:
+    """Insert a backslash wherever GitHub Actions would execute a part of ``text`` as a workflow command."""
+    return _WORKFLOW_COMMAND.sub(r"\g<0>\\", text)
+
+
+def escape_log_line(line: str) -> str:
+    """Return ``line`` as one printable line without workflow commands."""
+    return escape_workflow_commands(printable(line))
 
 
 def word(text: str) -> str:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from markdown_it import MarkdownIt
 
 from harness.cluster import ClusterView, Database, Fact
 from harness.export import plan_json
@@ -199,3 +200,13 @@ def test_runbook_has_no_markup_or_command_from_payload(payload: str, scratch: Pa
         reader = Elements()
         reader.feed(re.sub(r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)", "", prose))  # Remove code spans (CommonMark 6.1).
         assert reader.found == []
+
+
+def test_step_title_is_text_in_runbook() -> None:
+    title, view = "page [on-call](pager) and *wait* for ![status](s.svg)", healthy().view()
+    plan = guarded.remove(view, names_of(3)[-1])
+    plan = replace(plan, steps=(RunCommand(title, ["true"]), *plan.steps))
+
+    page = MarkdownIt().render(render_runbook(plan, plan.forecast(view), view))
+
+    assert f"<h2>1. {title}</h2>" in page

@@ -368,7 +368,7 @@ def test_incomplete_gate_is_neither_inherited_nor_approved():
 
 def test_summary_shows_name_of_procedure_as_text():
     result = replace(gate(), subject=replace(SUBJECT, label="[a](b)<i>*c*"))
-    assert format_job_summary([result]).startswith(r"### \[a\](b)&lt;i&gt;\*c\*:")
+    assert format_job_summary([result]).startswith(r"### \[a\](b)&lt;i>\*c\*:")
 
 
 @pytest.mark.parametrize("mode", ["--mutants", "--controller=true"])

@@ -11,8 +11,9 @@ from hypothesis import strategies as st
 from harness.cli.commands import gate
 from harness.errors import BadInput, ExitCode
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.project.config import MAX_CONFIG_BYTES, Statement, load_config
+from harness.project.config import Statement, load_config
 from harness.project.find import find_config
+from harness.util import limits
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 from tests.support.paths import TRANSCRIPTS_DIR
@@ -174,8 +175,8 @@ def test_missing_cluster_file_is_reported_with_its_key(project):
         ('[procedures."a.sh"]\ndown = ["cp3"]', "down"),
         ('[cluster]\ndown = "cp3"', "down"),
         ("[cluster", "TOML"),
-        pytest.param("#" * (MAX_CONFIG_BYTES + 1), "MiB", id="oversized"),
-        pytest.param("a = " + "[" * 50_000, "TOML", id="deeply-nested"),
+        pytest.param("#" * (limits.SETTINGS.size + 1), "MiB", id="oversized"),
+        pytest.param("a = " + "[" * 50_000, "nested", id="deeply-nested"),
     ],
 )
 def test_invalid_configuration_is_rejected_with_its_location(project, text, subject):

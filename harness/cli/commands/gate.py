@@ -78,6 +78,7 @@ lazy from harness.rehearsal.faults.catalogue import get_fault
 lazy from harness.report import json_data
 lazy from harness.runbooks import reader
 lazy from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
+lazy from harness.util.quoting import escape_log_line
 
 _SELECTION_OPTIONS = ("faults", "shard", "dask")
 
@@ -501,7 +502,7 @@ def _format_results(
             )
     lines = [
         *format_gate_report(results, details=details),
-        *(line for program in program_runs for line in ["", *program.lines]),
+        *(escape_log_line(line) for program in program_runs for line in ["", *program.lines]),
     ]
     if output_format == "github":
         lines[:0] = [

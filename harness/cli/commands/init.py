@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shlex
 from pathlib import Path
 
 import click
@@ -15,8 +14,10 @@ from harness.errors import BadInput
 from harness.project.config import MAX_MEMBERS, format_config
 from harness.project.find import CONFIG_FILE
 from harness.util.decoding import preview_text
+from harness.util.quoting import escape_log_line, quote_path
 from harness.util.shipped import shipped_path
 lazy from harness.cli.output import print_message, write
+lazy from harness.util.output_files import write_atomically
 
 EXAMPLE_SCENARIOS = ("test_replace.py", "test_replace_property.py", "test_remove_property.py")
 WORKFLOW_PATH = ".github/workflows/ovnswap-gate.yaml"
@@ -76,13 +77,13 @@ def init(
         pytest_command = f"python -m {pytest_command}"  # This form adds the current directory to the import path.
     commands = [f"{pytest_command}   (requires: pip install pytest hypothesis)", "ovnswap gate runbooks.ours:remove"]
     if directory.resolve() != Path.cwd():
-        commands.insert(0, f"cd {shlex.quote(str(directory))}")
+        commands.insert(0, f"cd {quote_path(directory)}")
     click.echo("next: " + "\n      ".join(commands))
     if kube_ovn is None or kubernetes is None:
         _print_next_step(f"state your releases in {CONFIG_FILE}, or everything tests the newest examined ones")
     _print_next_step(f"edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
     if repository is not None:
-        target = shlex.quote(os.path.relpath((repository / WORKFLOW_PATH).parent, directory.resolve()))
+        target = quote_path(os.path.relpath((repository / WORKFLOW_PATH).parent, directory.resolve()))
         _print_next_step("move that file to the root of the repository, where GitHub looks for it:")
         click.echo(f"      mkdir -p {target} && mv -n {WORKFLOW_PATH} {target}/")
 
@@ -120,15 +121,14 @@ def _write_new_file(path: Path, content: bytes) -> None:
     except OSError as error:
         seen = f"cannot create the directory {path.parent}: {error.strerror or error}"
         raise BadInput(seen, todo="choose another directory") from None
-    try:
-        with path.open("xb") as file:
-            file.write(content)
-    except FileExistsError:
+    if os.path.lexists(path):
         print_message(f"already exists, not changed: {path}")
+        return
+    try:
+        write_atomically(path, content, mode=None)
     except OSError as error:
         raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another directory") from None
-    else:
-        click.echo(f"written: {path}")
+    click.echo(f"written: {escape_log_line(str(path))}")
 
 
 def _find_pytest_config(directory: Path) -> Path | None:

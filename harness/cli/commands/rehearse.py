@@ -80,6 +80,7 @@ lazy from harness.report.rehearsal.text import event_log_lines, explanation_line
 lazy from harness.report.switch_text import format_run_restarts
 lazy from harness.runbooks.formats import source_file
 lazy from harness.runbooks.formats.exported_plans import is_export
+lazy from harness.util import limits
 
 
 class _RehearseGroup(FileGroup):
@@ -238,7 +239,7 @@ def saved(
         select_stubs(context, settings.stubs, [file])
         _run_as_is(context, file, settings, verb=verb, node=node)
         return
-    text = TextFiles().read(file, "PLAN")
+    text = TextFiles().read(file, "PLAN", limits.PLAN)
     name = "stdin" if file == "-" else file
     reject_cluster_file(text, name, "rehearse remove|add|replace NODE")
     with parsing_file(name):
@@ -254,7 +255,7 @@ def saved(
                 f"{name} is a runbook", why="--check needs a saved plan", todo="pass the PLAN.json that was rehearsed"
             )
         with parsing_file(str(check)):
-            loaded = receipt.load(TextFiles().read(str(check), "--check"), str(check))
+            loaded = receipt.load(TextFiles().read(str(check), "--check", limits.RECEIPT), str(check))
             receipt.check_matches_plan(loaded, plan)
         context.exit(rehearsal_output.report_receipt(loaded, context.params["depth"]))
     if plan is not None and verb:

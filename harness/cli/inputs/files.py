@@ -12,8 +12,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.errors import BadInput, OvnswapError
+from harness.util import limits
 from harness.util.decoding import preview_text
-from harness.util.files import MAX_INPUT_BYTES, STDIN, TextFiles, read_bounded
+from harness.util.files import STDIN, TextFiles, read_bounded
 lazy from harness.pasted.collect import is_cluster_file
 lazy from harness.pasted.facts import gather_facts
 lazy from harness.pasted.transcript import Text
@@ -42,7 +43,7 @@ def contains_cluster_state(path: Path) -> bool:
         if not path.is_file() or not path.stat().st_size:
             return False
         # A file must be protected from being overwritten even if it has invalid bytes.
-        text = preview_text(read_bounded(path, MAX_INPUT_BYTES, "cluster input"))
+        text = preview_text(read_bounded(path, limits.CLUSTER_FILE))
     except OSError, BadInput:
         return False
 

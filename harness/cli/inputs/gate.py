@@ -62,6 +62,7 @@ lazy from harness.runbooks.formats.source_file import NotARunbook, is_program, i
 lazy from harness.runbooks.runbook import ReadFailure
 lazy from harness.runbooks.stated_nodes import SizeMismatch
 lazy from harness.runbooks.unreached import UnreachedChanges
+lazy from harness.util import limits
 
 
 @contextmanager
@@ -283,7 +284,7 @@ def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
     data = read_file_start(text, f", or name a built-in procedure: {', '.join(OPERATIONS_BY_PROCEDURE)}")
     if is_saved_plan(data):
         with parsing_file(text):
-            plan = load(plan_as_json(TextFiles().read(text, "")), text)
+            plan = load(plan_as_json(TextFiles().read(text, "", limits.PLAN)), text)
             if verb not in ("", plan.verb):
                 raise BadInput(f"{text} has no procedure to {verb} a node", todo="remove --verb")
             return [subject_from_saved_plan(plan, data, text, base, cluster_files)]

@@ -14,7 +14,6 @@ from pathlib import Path
 
 from harness import executors
 from harness.errors import BadInput, OvnswapError, WaitTimeout
-from harness.util import files
 lazy from harness.cli.inputs import kubeconfig
 lazy from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
 lazy from harness.cli.interrupts import protect_cleanup
@@ -25,6 +24,7 @@ lazy from harness.operations.settings import state_directory
 lazy from harness.pasted.collect import script
 lazy from harness.rehearsal import lab_setup
 lazy from harness.tape import Tape
+lazy from harness.util.output_files import write_private
 
 
 @contextmanager
@@ -80,7 +80,7 @@ def copy_to_lab(source: ClusterSource) -> ClusterSource:
         )
     path = collected_file_path(context)
     try:
-        files.write_private(path, result.stdout.encode())
+        write_private(path, result.stdout)
     except OSError as error:
         raise BadInput(
             f"cannot write {path}: {error.strerror}", todo="set XDG_STATE_HOME to a writable directory"

@@ -29,6 +29,7 @@ lazy from harness.cluster.procedure_names import PlanVerb
 lazy from harness.cluster.spec import ClusterSpec
 lazy from harness.procedures.plan import load
 lazy from harness.procedures.request import PlanRequest
+lazy from harness.util import limits
 
 VERB_OPTION = "--verb"
 """The option whose value, such as ``remove``, must not be mistaken for the verb."""
@@ -231,7 +232,7 @@ def add_saved_plan_command(
     """Add the subcommand for a saved plan to ``group``, a :class:`PlanGroup`. ``description`` is its help text."""
 
     def saved(context: click.Context, /, file: str, **values: object) -> None:
-        text = TextFiles().read(file, "plan")
+        text = TextFiles().read(file, "plan", limits.PLAN)
         reject_cluster_file(text, file, f"{group.name} remove|add|replace NODE")
         with parsing_file(display_name(file)):
             plan = load(plan_as_json(text), display_name(file))

@@ -175,8 +175,10 @@ class _Builder:
 
     def _check_limits(self, depth: int) -> None:
         self._count += 1
-        if self._count > _MAX_VALUES or depth > _MAX_DEPTH:
-            raise self._refuse("it is too large or nested too deeply")
+        if self._count > _MAX_VALUES:
+            raise self._refuse(f"it is too large: the limit is {_MAX_VALUES:,} values")
+        if depth > _MAX_DEPTH:
+            raise self._refuse(f"it is nested too deeply: the limit is {_MAX_DEPTH} levels")
 
     def _build(self, event: Any, depth: int) -> Any:
         self._check_limits(depth)

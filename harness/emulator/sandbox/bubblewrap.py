@@ -91,7 +91,8 @@ def _base_command() -> list[str]:
     """Return the bubblewrap command with the options that all sandboxes share."""
     argv = [shutil.which("bwrap") or "bwrap", "--unshare-all", "--uid", "0", "--gid", "0", "--cap-drop", "ALL"]
     argv += ["--die-with-parent", "--new-session", "--hostname", "lab", "--clearenv"]
-    argv += ["--ro-bind", "/usr", "/usr"]
+    # bubblewrap's own root directory is a tmpfs without a size limit, so a program could fill the memory.
+    argv += ["--size", str(TMPFS_SIZE), "--tmpfs", "/", "--ro-bind", "/usr", "/usr"]
     for name in ("bin", "lib", "lib32", "lib64", "sbin"):
         if Path("/", name).is_symlink():
             argv += ["--symlink", f"usr/{name}", f"/{name}"]
@@ -105,8 +106,7 @@ def _base_command() -> list[str]:
         *argv,
         "--proc",
         "/proc",
-        "--dev",
-        "/dev",
+        *("--dev", "/dev", "--size", str(TMPFS_SIZE), "--tmpfs", "/dev/shm", "--remount-ro", "/dev"),
         *(word for path in STANDARD_DIRECTORIES for word in ("--dir", path)),
     ]
 

@@ -20,14 +20,15 @@ from urllib.parse import quote, urlsplit
 import yaml
 
 from harness.errors import BadInput
+from harness.util import limits
 from harness.util.decoding import decode_text
+from harness.util.files import read_bounded
 
 IN_CLUSTER = "in-cluster"
 """The context name that selects the service account of the pod in which ovnswap runs."""
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 DEFAULT_SOURCE = "KUBECONFIG or ~/.kube/config"
-MAX_FILE_SIZE = 32 * 1024**2
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +81,7 @@ class KubeconfigEntry:
     def read_file(self, key: str) -> bytes:
         """Read the file that ``key`` names. A relative path starts at the kubeconfig's directory."""
         try:
-            return _read(self.file.absolute().parent / self.get_string(key))
+            return read_bounded(self.file.absolute().parent / self.get_string(key), limits.KUBECONFIG)
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else "invalid path"
             raise self.invalid_entry_error(f"cannot read the file named by {key}: {reason}") from None
@@ -228,7 +229,7 @@ def _parse(file: Path) -> KubeconfigEntry:
         return BadInput(f"{file} is not a valid kubeconfig", why=why, todo="correct it, or use --kubeconfig FILE")
 
     try:
-        content = decode_text(_read(file), str(file))
+        content = decode_text(read_bounded(file, limits.KUBECONFIG), str(file))
     except OSError as error:
         raise BadInput(
             f"cannot read the kubeconfig {file}",
@@ -247,14 +248,6 @@ def _parse(file: Path) -> KubeconfigEntry:
     if not isinstance(values, dict | None):
         raise invalid("it is not a YAML mapping")
     return KubeconfigEntry("kubeconfig", file, values or {})
-
-
-def _read(file: Path) -> bytes:
-    with file.open("rb") as stream:
-        content = stream.read(MAX_FILE_SIZE + 1)
-    if len(content) > MAX_FILE_SIZE:
-        raise OSError(0, f"the file is larger than {MAX_FILE_SIZE // 1024**2} MiB")
-    return content
 
 
 def _in_cluster() -> Context:

@@ -47,7 +47,7 @@ from harness.executors.kube.pod_exec import (
     ExecOutcome,
     ExecResult,
 )
-from harness.util.files import write_private
+from harness.util.output_files import write_private
 from harness.util.quoting import quote_path
 
 APPCTL_TIMEOUT = 10

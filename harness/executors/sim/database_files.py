@@ -21,7 +21,8 @@ from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.backups.backup_file import OVSDB_MAGIC
 from harness.cluster.spec import ClusterSpec, DatabaseFile
 from harness.errors import BadInput
-from harness.util.files import MIB, read_bounded
+from harness.util import limits
+from harness.util.files import read_bounded
 
 COPY_ADVICE = "copy the file from a running member: /etc/origin/ovn/ovnnb_db.db or ovnsb_db.db"
 
@@ -109,7 +110,7 @@ def rows(found: Sequence[Disk]) -> tuple[str, ...]:
 
 def _read_content(path: Path) -> bytes:
     try:
-        return read_bounded(path, 1024 * MIB, "a database file in the simulator")
+        return read_bounded(path, limits.SIMULATED_DATABASE)
     except OSError as error:
         raise BadInput(f"--from {path}: {error.strerror or error}", todo="specify a readable file") from None
 

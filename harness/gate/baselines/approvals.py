@@ -14,6 +14,7 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from harness.cluster import Versions
 from harness.errors import BadInput
@@ -22,9 +23,10 @@ from harness.gate.result import FAILED, GateResult
 from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.subject import Subject
 from harness.procedures.steps.base import identify_step
-from harness.runbooks.formats.source_file import read_file_start
 from harness.runbooks.lint import NOTE, LintFinding
+from harness.util import limits
 from harness.util.decoding import decode_text
+from harness.util.files import read_bounded
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
 _NAME_DIGITS = 4
@@ -40,7 +42,12 @@ class ComparisonFinding(LintFinding):
 
 def read_approvals() -> dict[str, str]:
     """Return the approvals of the current directory, if it has any."""
-    return parse_approvals(read_file_start(APPROVALS_FILE)) if os.path.exists(APPROVALS_FILE) else {}
+    if not os.path.exists(APPROVALS_FILE):
+        return {}
+    try:
+        return parse_approvals(read_bounded(Path(APPROVALS_FILE), limits.APPROVALS))
+    except OSError as error:
+        raise BadInput(f"cannot read {APPROVALS_FILE}: {error.strerror}", todo="check its permissions") from None
 
 
 def parse_approvals(content: bytes) -> dict[str, str]:
@@ -122,7 +129,7 @@ def add_expired_approvals(results: Sequence[GateResult], pull_request: PullReque
 def _read_merged_approvals(pull_request: PullRequest) -> Mapping[str, str]:
     if pull_request.base_directory is not None:
         with suppress(OSError, BadInput):  # The pull request may create or fix the file.
-            return parse_approvals((pull_request.base_directory / APPROVALS_FILE).read_bytes())
+            return parse_approvals(read_bounded(pull_request.base_directory / APPROVALS_FILE, limits.APPROVALS))
     return {}
 
 

@@ -53,7 +53,7 @@ def has_same_code(subject: Subject, baseline: Subject) -> bool:
 
 def _list_code_lines(subject: Subject) -> list[bytes]:
     name = subject.function.function if subject.function is not None else subject.procedure
-    contents = [name.encode(), subject.data, *(path.read_bytes() for path in list_read_files(subject))]
+    contents = [os.fsencode(name), subject.data, *(path.read_bytes() for path in list_read_files(subject))]
     return [line for content in contents for line in content.splitlines() if not re.match(rb"\s*(#|$)", line)]
 
 

@@ -35,6 +35,7 @@ from harness.rehearsal.worker_pool import is_cancelled, run_programs
 from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.util.durations import format_signed_clock
 from harness.util.files import TextFiles
+from harness.util.limits import MACHINE_EVENTS
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word
@@ -137,7 +138,7 @@ def load_events(names: Sequence[str]) -> dict[str, MachineEvent]:
     selected = dict[str, MachineEvent]()
     for argument in names or built_in:
         file, name = (argument, "") if argument.endswith(".toml") else argument.rpartition(":")[::2]
-        events = machine_events.parse_events(TextFiles().read(file, "gate"), file) if file else built_in
+        events = machine_events.parse_events(TextFiles().read(file, "gate", MACHINE_EVENTS), file) if file else built_in
         if not events or (name and name not in events):
             raise BadInput(
                 f"event {argument!r} not found",

@@ -21,8 +21,9 @@ from harness.emulator.sandbox import bubblewrap
 from harness.emulator.sandbox.clock import SandboxClock
 from harness.errors import BadInput
 from harness.runbooks.execution.sandbox_lab import SandboxLab
+from harness.util import limits
 from harness.util.decoding import decode_text
-from harness.util.files import MIB, read_bounded
+from harness.util.files import read_bounded
 from harness.util.yaml_loader import Loader
 
 WORKLOAD_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -63,7 +64,7 @@ def load_manifests(path: Path) -> list[Object]:
         if candidate.suffix in (".yaml", ".yml", ".json") and candidate.is_file()
     )
     files = manifest_files if path.is_dir() else [path]
-    texts = ((file, decode_text(read_bounded(file, 64 * MIB, "a manifest"), str(file))) for file in files)
+    texts = ((file, decode_text(read_bounded(file, limits.MANIFEST), str(file))) for file in files)
     objects = [item for file, text in texts for item in parse_manifests(text, file)]
     if not objects:
         raise BadInput(

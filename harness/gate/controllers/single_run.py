@@ -42,6 +42,7 @@ from harness.gate.controllers.controller import (
 from harness.runbooks.execution.sandbox_lab import SandboxLab, open_sandbox_lab
 from harness.runner.evaluation import StallLimit
 from harness.util.durations import format_signed_clock
+from harness.util.limits import MANIFEST, PROGRAM_OUTPUT_BYTES, format_size
 from harness.util.phrases import count_noun
 
 WARM_UP_SECONDS = 60.0
@@ -93,9 +94,6 @@ _MEMBER_REQUEST = re.compile(
 SAME_FAILURE_SECONDS = 60.0
 """The maximum difference in simulated seconds between the times of two runs' failures that count as the same."""
 WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
-
-MAX_LOG_BYTES = 16 * 1024**2
-"""The number of bytes kept from the end of a controller's output."""
 
 STALE_WATCH_SECONDS = 45.0
 """The simulated seconds for which the ``stale`` fault withholds watch events.
@@ -232,7 +230,6 @@ class _ControllerProcesses:
         self._lags = deque[tuple[float, float]]()
         """The real time of each recent poll, and how far the cluster's clock lagged behind it."""
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
-        self._output = stack.enter_context((lab.folder / "output").open("ab"))
         self.unsupported_objects: Sequence[str] = ()
         self._skipped_workloads: Sequence[str] = ()
         self.pod = ControllerPod(lab.cluster.spec.namespace)
@@ -243,7 +240,7 @@ class _ControllerProcesses:
 
     def start(self, command: str = "") -> bubblewrap.Sandbox:
         arguments = ["sh", "-c", f"PATH={self._path}:$PATH; exec {command or self._controller.command}"]
-        opened = bubblewrap.open_sandbox(self._lab.folder, arguments, self._options, self._output.fileno())
+        opened = bubblewrap.open_sandbox(self._lab.folder, arguments, self._options, self._lab.output.fileno())
         box = self._stack.enter_context(opened)
         self._lab.start_sandbox(box)
         # Only kubectl needs real time to settle after a request. A Python controller waits in simulated time.
@@ -270,7 +267,7 @@ class _ControllerProcesses:
                 )
                 if late > MAX_LAB_LAG and not isinstance(self._lab.clock, SandboxClock):
                     note = f"ovnswap: this exit is not counted as a crash, because the lab lagged by {late:.0f} s\n"
-                    os.write(self._output.fileno(), note.encode())
+                    os.write(self._lab.output.fileno(), note.encode())
                 else:
                     self.exit_codes.append(code)
                 self._lab.sandboxes.remove(box)
@@ -309,9 +306,15 @@ class _ControllerProcesses:
     def _kubectl(self, arguments: str) -> str:
         """Run kubectl in the sandbox and return its output. If it fails, raise :class:`BadInput` with the output."""
         box = self.start(f"sh -c {shlex.quote(f'kubectl {arguments}')}")
-        code, output = box.process.wait(), (self._lab.folder / "output").read_text(encoding="utf-8", errors="replace")
+        code, output = box.process.wait(), self._lab.output.read()
         self._lab.sandboxes.remove(box)
-        self._output.truncate(0)
+        if self._lab.output.is_truncated:
+            raise BadInput(
+                f"kubectl printed more than {format_size(PROGRAM_OUTPUT_BYTES)} for {self._controller.manifests}",
+                why="the limit for the output of a program in the sandbox",
+                todo=MANIFEST.advice,
+            )
+        self._lab.output.clear()
         if code:
             problem = f"kubectl failed to apply {self._controller.manifests}"
             raise BadInput(
@@ -393,9 +396,7 @@ def run_controller(
             ]
         )
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
-        with (lab.folder / "output").open("rb") as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - MAX_LOG_BYTES))
-            output = file.read().decode(errors="replace")
+        output = lab.output.read()
         return ControllerRun(
             *(fault, reasons, changes, output, digest, time.monotonic() - started_at, stopped(), tracker.seen),
             service_account=f"{running.pod.namespace}/{running.pod.service_account}"

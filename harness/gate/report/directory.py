@@ -14,7 +14,7 @@ from harness.gate.report.text import format_gate_report, format_verdict
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.report import json_data
 from harness.report.page import Page
-from harness.util.quoting import clean
+from harness.util.quoting import clean, escape_log_line
 from harness.util.terminal_text import printable
 
 
@@ -60,8 +60,8 @@ def format_directory_report(result: DirectoryResult, output_format: str, *, deta
         annotations += format_annotations(result.results)
     sections = (
         [*annotations, *format_gate_report(result.results, details=details)],
-        _format_errors(result),
-        [format_overall_verdict(result)],
+        [*map(escape_log_line, _format_errors(result))],
+        [escape_log_line(format_overall_verdict(result))],
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 

@@ -51,6 +51,7 @@ from harness.rehearsal.replay import format_replay
 from harness.report.rehearsal.text import condense_events, event_log_lines, explanation_lines, format_event
 from harness.report.switch_text import describe_skipped_handovers
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
+from harness.util.markdown_text import escape_markdown, format_code_block
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -180,58 +181,68 @@ def format_job_summary(
     lines = [] if results else ["## ovnswap gate"]
     for result in sorted(results, key=lambda result: (FAILED, INCONCLUSIVE, PASSED).index(result.verdict)):
         lines += [*format_lead(result), "", *_format_details(result), ""]
-    text = "\n".join([*lines, *(_code_block(programs) if programs else ())]) + "\n"
-    data = text.encode()
-    if len(data) <= max_size:
-        return text
-    kept = data[: max(max_size - len(TRUNCATION_NOTE.encode()), 0)].decode(errors="ignore")
-    kept = kept.rpartition("\n")[0]
-    if kept.count("```") % 2:
-        fence = "\n```"
-        kept = kept[: -len(fence)].rpartition("\n")[0] + fence
-    return (kept + TRUNCATION_NOTE) if len((kept + TRUNCATION_NOTE).encode()) <= max_size else ""
+    text = "\n".join([*lines, *(format_code_block(programs) if programs else ())]) + "\n"
+    return text if len(text.encode()) <= max_size else _truncate_summary(text, max_size)
+
+
+def _truncate_summary(text: str, max_size: int) -> str:
+    """Return the first lines of ``text`` and a note, in at most ``max_size`` bytes. Close an open code block."""
+    available = max_size - len(TRUNCATION_NOTE.encode())
+    if available < 0:
+        return ""
+    kept, fence = list[str](), ""
+    for line in text.split("\n"):
+        next_fence = "" if line == fence else fence
+        if not fence and (opening := re.match("```+", line)):
+            next_fence = opening[0]
+        available -= len(line.encode()) + 1
+        if available < len(next_fence):
+            break
+        kept.append(line)
+        fence = next_fence
+    return "\n".join([*kept, fence]).rstrip("\n") + TRUNCATION_NOTE
 
 
 def _format_details(result: GateResult) -> Iterator[str]:
     """Yield the collapsed sections: one for the metrics and findings, and one for each failure."""
     yield from ("<details><summary>Metrics, limits and lint findings</summary>", "")
     other_reasons = result.reasons[len(result.failures) :]
-    yield from (f"- {_escape_cell(clean(reason))}" for reason in (*other_reasons, *list_verdict_limits(result)))
+    yield from (f"- {escape_markdown(reason)}" for reason in (*other_reasons, *list_verdict_limits(result)))
     if result.runs:
         yield f"- metrics: {format_metrics_line(result.metrics)}"
-    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
-    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
-    yield from (f"- {_escape_cell(line.strip())}" for line in format_other_releases(result))
+    yield from (f"- {label}: {escape_markdown(text)}" for label, text in format_exposures(result.exposures))
+    yield from (f"- {label}: {escape_markdown(text)}" for label, text in format_switch_metrics(result))
+    yield from (f"- {escape_markdown(line.strip())}" for line in format_other_releases(result))
     if result.baseline_metrics is not None:
         cases = count_noun(result.compared_runs, "fault-free case" if result.pull_request else "case")
         metrics = format_metrics_line(result.baseline_metrics)
-        yield f"- baseline ({_escape_cell(result.baseline_name)}), in {cases}: {metrics}"
+        yield f"- baseline ({escape_markdown(result.baseline_name)}), in {cases}: {metrics}"
     if result.incomplete_reason:
-        yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
+        yield f"- stopped early: {escape_markdown(result.incomplete_reason)}"
     if result.exempt_runs:
-        yield f"- {describe_exempt_runs(result)}"
-        yield from (f"  - {_escape_cell(line)}" for line in format_exemptions(result))
+        yield f"- {escape_markdown(describe_exempt_runs(result))}"
+        yield from (f"  - {escape_markdown(line)}" for line in format_exemptions(result))
     if result.baseline_name:
-        yield from _code_block(format_step_changes(result))
+        yield from format_code_block(format_step_changes(result))
     if accepted := list(format_accepted_failures(result)):
-        yield from _code_block(accepted)
+        yield from format_code_block(accepted)
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:
             yield (
                 f"| {_locate_in_table(result, finding)} | `{finding.rule}` | {finding.level} | "
-                f"{_escape_cell(finding.seen)} | {_escape_cell(finding.fix)} |"
+                f"{escape_markdown(finding.seen)} | {escape_markdown(finding.fix)} |"
             )
     yield from ("", "</details>")
     for failure in result.failures[:MAX_SHOWN_FAILURES]:
         yield from (
             "",
-            f"<details><summary>{escape(format_failure_headline(failure), quote=False)}</summary>",
+            f"<details><summary>{escape(clean(format_failure_headline(failure)), quote=False)}</summary>",
             "",
-            f"On {failure.variant.description}:",
+            f"On {escape_markdown(failure.variant.description)}:",
         )
         yield from (
-            *_code_block(
+            *format_code_block(
                 [
                     *explain_failure(result, failure),
                     *event_log_lines(failure.shortest_run),
@@ -249,38 +260,30 @@ def _format_details(result: GateResult) -> Iterator[str]:
 
 def _locate_in_table(result: GateResult, finding: LintFinding) -> str:
     is_in_library = bool(result.subject.file) and finding.file != result.subject.file
-    return _escape_cell(f"{finding.file}:{finding.line}") if is_in_library else str(finding.line)
-
-
-def _code_block(lines: Sequence[str]) -> list[str]:
-    return ["", "```text", *(line.replace("```", "'''") for line in lines), "```"]
-
-
-def _escape_cell(text: str) -> str:
-    return escape(clean(text), quote=False).replace("|", "\\|").replace("\n", " ")
+    return escape_markdown(f"{finding.file}:{finding.line}") if is_in_library else str(finding.line)
 
 
 def format_lead(result: GateResult) -> Iterator[str]:
-    yield from (f"### {_escape_text(result.subject.label)}: {format_verdict(result.verdict)}", "")
+    yield from (f"### {escape_markdown(result.subject.label)}: {format_verdict(result.verdict)}", "")
     source = "ovnswap gate (simulated)" if result.runs else "ovnswap gate"
-    yield from (f"{source}: {_escape_text(describe_outcome(result))}", "")
+    yield from (f"{source}: {escape_markdown(describe_outcome(result))}", "")
     if result.verdict == FAILED:
         yield from _format_cause(result)
         if 0 < len(result.step_changes) <= _MAX_STEP_CHANGES:
-            yield from ("", "Changed steps:", *_format_code([*map(clean, result.step_changes)], "diff"))
+            yield from ("", "Changed steps:", *format_code_block([*map(clean, result.step_changes)], "diff"))
     elif result.verdict == INCONCLUSIVE:
-        yield f"- {_escape_text(suggest_next_command(result))}"
+        yield f"- {escape_markdown(suggest_next_command(result))}"
     else:
-        yield from (f"- {_escape_text(line)}" for line in conclusion_lines(result))
+        yield from (f"- {escape_markdown(line)}" for line in conclusion_lines(result))
     if result.verdict != PASSED and (approval := format_approval(result)):
-        yield from _format_code(approval, "text")
+        yield from format_code_block(approval)
     for label, failures in list_accepted_failures(result):
         heading = f"**{count_failed_runs(failures)} {label}.** This does not block the change. The worst failure:"
         yield ""
         yield from (f"> {line}".rstrip() for line in ("[!WARNING]", heading, "", *_format_failure(result, failures[0])))
     for heading, gaps in list_accepted_gaps(result):
         yield from ("", "> [!WARNING]", f"> **{heading}.** This does not block the change.", ">")
-        yield from (f"> - {_escape_text(gap.description)}" for gap in gaps)
+        yield from (f"> - {escape_markdown(gap.description)}" for gap in gaps)
 
 
 def _format_cause(result: GateResult) -> Iterator[str]:
@@ -298,7 +301,7 @@ def _format_cause(result: GateResult) -> Iterator[str]:
     else:
         yield from (_format_item("Problem", reason) for reason in result.reasons)
         if result.has_unaccepted_waiver:
-            yield f"- {_escape_text(suggest_next_command(result))}"
+            yield f"- {escape_markdown(suggest_next_command(result))}"
         elif result.regressions:
             yield _format_item("Fix", "restore the behavior of the base, or approve the change")
 
@@ -325,20 +328,8 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
         yield _format_item("Base", base)
     yield _format_item("Fix", fix or suggest_revert(result, failure) or _UNKNOWN_FIX)
     yield _format_item("Replay", failure.lab_nodes)
-    yield from _format_code([format_replay(run)], "sh")
+    yield from format_code_block([format_replay(run)], "sh")
 
 
 def _format_item(label: str, text: str) -> str:
-    return f"- **{label}:** {_escape_text(text)}".rstrip()
-
-
-def _format_code(lines: Sequence[str], language: str) -> list[str]:
-    """Return a code block. Its fence is longer than any in ``lines``, so a command can be copied unchanged."""
-    text = "\n".join(lines)
-    fence = max(["``", *re.findall(r"`+", text)], key=len) + "`"
-    return ["", fence + language, *text.splitlines(), fence]
-
-
-def _escape_text(text: str) -> str:
-    """Escape HTML and Markdown. An underscore inside a word has no meaning in Markdown."""
-    return re.sub(r"[\\`*\[\]~$]|\b_|_\b", r"\\\g<0>", escape(clean(text), quote=False)).replace("\n", " ")
+    return f"- **{label}:** {escape_markdown(text)}".rstrip()

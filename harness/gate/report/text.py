@@ -57,7 +57,7 @@ from harness.runbooks.lint import LintFinding
 from harness.runbooks.lint.rules import NOT_REACHED
 from harness.runbooks.runbook import format_execution_method
 from harness.util.phrases import count_noun
-from harness.util.quoting import clean
+from harness.util.quoting import clean, escape_log_line
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
@@ -74,7 +74,7 @@ def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -
         reports = map(_format_subject, results)
     else:  # The end of the output is read first, so a later pass must not hide a failure.
         reports = map(_format_briefly, sorted(results, key=lambda result: result.verdict != PASSED))
-    return [line for report in reports for line in [*report, ""]][:-1]
+    return [escape_log_line(line) for report in reports for line in [*report, ""]][:-1]
 
 
 def _format_briefly(result: GateResult) -> Iterator[str]:

@@ -10,9 +10,8 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from harness.cluster.runs.commands import CommandLog, RunningCommand
@@ -20,6 +19,7 @@ from harness.errors import BadInput, Refused
 from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.plan import Plan
 from harness.procedures.steps.command import HELM_CLUSTER_VARIABLES, CommandFailed
+from harness.util.output_tail import OutputTail
 from harness.util.terminal_text import printable
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _GRACE_SECONDS = 5.0
 _POLL_SECONDS = 1.0
-_MAX_OUTPUT_BYTES = 4096
+MAX_SHOWN_OUTPUT_BYTES = 4096
 
 # The script reads the program's PID, which is also the ID of its session. It then waits for the end of its input.
 # It uses SIGKILL without a grace period, because another run can take over a dead process's lock immediately.
@@ -111,13 +111,13 @@ class CommandProcess:
         self._watchdog, self._notify = watchdog, notify
         self.resources = ExitStack()
         """The files that the program needs. They are closed after it has ended."""
-        self._output = tempfile.TemporaryFile()  # noqa: SIM115 - close() closes it
+        self._output = OutputTail(MAX_SHOWN_OUTPUT_BYTES)
         try:
             self._process = subprocess.Popen(
                 arguments,
                 stdin=subprocess.DEVNULL,
-                stdout=self._output,
-                stderr=self._output,
+                stdout=self._output.fileno(),
+                stderr=self._output.fileno(),
                 env=environment,
                 start_new_session=True,
                 preexec_fn=watchdog.register_child,  # noqa: PLW1509 - it takes no lock that another thread can hold
@@ -137,10 +137,11 @@ class CommandProcess:
                 self._terminate()
             else:
                 self._watchdog.release()  # A finished program may have started a background process on purpose.
-        with self._output as output:
-            output.seek(max(0, output.seek(0, os.SEEK_END) - _MAX_OUTPUT_BYTES))
-            for line in output.read(_MAX_OUTPUT_BYTES).decode(errors="replace").splitlines():
-                self._notify(f"  | {printable(line)}")
+        with closing(self._output):
+            lines = self._output.read().splitlines()
+            self._output.discard_later_output()
+        for line in lines:
+            self._notify(f"  | {printable(line)}")
 
     def _terminate(self) -> None:
         try:

@@ -28,7 +28,8 @@ from harness.runbooks.formats.hosts import MEMBER_GROUPS
 from harness.runbooks.player import MAX_OUTPUT_BYTES
 from harness.tape import Tape
 from harness.util import extras
-from harness.util.files import read_tail
+from harness.util.limits import PROGRAM_OUTPUT_BYTES
+from harness.util.output_tail import OutputTail
 from harness.util.timeout import Stuck, find_stuck_time
 
 if TYPE_CHECKING:
@@ -92,6 +93,7 @@ class SandboxLab:
     clock: LabClock
     server: ApiServer
     practice: PracticeSession
+    output: OutputTail
     sandboxes: list[bubblewrap.Sandbox] = field(default_factory=list)
 
     def start_sandbox(self, new_sandbox: bubblewrap.Sandbox) -> None:
@@ -102,11 +104,15 @@ class SandboxLab:
             self.clock.version = lambda: self.server.objects.watched_changes
             self.clock.connected = lambda: self.server.connection_count > 0
             self.clock.watched = lambda: bool(self.server.objects.watched)
-            self.clock.idle_marker = lambda: bubblewrap.idle_schedule_count(self.sandboxes)
+            self.clock.idle_marker = self._read_idle_marker
         new_sandbox.start_script()
 
     def read_output(self) -> str:
-        return read_tail(self.folder / "output", MAX_OUTPUT_BYTES)
+        return self.output.read(MAX_OUTPUT_BYTES)
+
+    def _read_idle_marker(self) -> int | None:
+        # A program that is blocked on a full pipe is asleep, but it does not wait for simulated time.
+        return None if self.output.drain() else bubblewrap.idle_schedule_count(self.sandboxes)
 
 
 @contextmanager
@@ -130,12 +136,14 @@ def open_sandbox_lab(
     try:
         (folder / "inventory").write_text(build_inventory(spec), encoding="utf-8")
         times = create_clock(cluster)
-        with closing(cluster), closing(ApiServer(cluster, times=times)) as server:
+        with (
+            closing(cluster),
+            closing(OutputTail(PROGRAM_OUTPUT_BYTES)) as output,
+            closing(ApiServer(cluster, times=times)) as server,
+        ):
             server.write_kubeconfig(folder / KUBECONFIG, port=bubblewrap.API_PORT)
-            (folder / "output").touch()
-            yield SandboxLab(
-                folder, cluster, times, server, server.call_between_requests(lambda: PracticeSession(cluster, times))
-            )
+            practice = server.call_between_requests(lambda: PracticeSession(cluster, times))
+            yield SandboxLab(folder, cluster, times, server, practice, output)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 
@@ -158,15 +166,14 @@ def run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Calla
     options += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
     (fault_marker := lab.folder / "hurt").touch()
     options += ["--ro-bind", str(fault_marker), "/lab/hurt"]
-    with (lab.folder / "output").open("wb") as output:
-        with bubblewrap.open_sandbox(lab.folder, program.command, options, output.fileno()) as box:
-            lab.start_sandbox(box)
-            until, stuck_at = time.monotonic() + MAX_WALL_CLOCK_SECONDS, find_stuck_time()
-            while (code := box.process.poll()) is None and not should_stop() and time.monotonic() < until:
-                if time.monotonic() >= stuck_at:
-                    raise Stuck(f"{program.path} was still running{_describe_progress(lab)}")
-                time.sleep(0.02)
-        lab.sandboxes.clear()
+    with bubblewrap.open_sandbox(lab.folder, program.command, options, lab.output.fileno()) as box:
+        lab.start_sandbox(box)
+        until, stuck_at = time.monotonic() + MAX_WALL_CLOCK_SECONDS, find_stuck_time()
+        while (code := box.process.poll()) is None and not should_stop() and time.monotonic() < until:
+            if time.monotonic() >= stuck_at:
+                raise Stuck(f"{program.path} was still running{_describe_progress(lab)}")
+            time.sleep(0.02)
+    lab.sandboxes.clear()
     return code
 
 

@@ -117,9 +117,7 @@ def run_script(
                 code = player.interpret(parts, arguments)
             except TooLong as long:
                 raise BadInput(
-                    f"{path}:{player.line}: the interpreter's size limit was exceeded",
-                    why=str(long),
-                    todo="store the value in a file instead of a variable",
+                    f"{path}:{player.line}: {long}", why="the limit of the built-in shell", todo=long.advice
                 ) from None
             except Over, Endless:
                 pass

@@ -20,14 +20,11 @@ from harness.errors import BadInput
 from harness.export.cluster_identity import remove_cluster_check
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.shell.cmdline import bash_grammar
+from harness.util import limits
 from harness.util.decoding import UndecodableFile, decode_text, decode_utf8, preview_text
-from harness.util.files import MIB, read_bounded
+from harness.util.files import read_bounded
 from harness.util.phrases import count_noun
 
-MAX_RUNBOOK_BYTES = 1024 * 1024
-"""The maximum runbook size in bytes. The Kube-OVN runbook has about 10,000, so a larger file is the wrong file."""
-MAX_PROGRAM_BYTES = 256 * MIB
-"""The size limit for a file that is run, which can be a compiled program."""
 MAX_LINE_BYTES = 8192
 """The maximum line length in bytes. An exported step has a few hundred."""
 MAX_CALLED_FILE_BYTES, MAX_CALLED_FILES = 200_000, 200
@@ -104,10 +101,7 @@ def decode(data: bytes, name: str) -> str:
 
     The cluster check of ``ovnswap plan`` is removed from a document, because it would reject every lab.
     """
-    if len(data) > MAX_RUNBOOK_BYTES:
-        raise BadInput(
-            f"{name} is larger than {MAX_RUNBOOK_BYTES >> 20} MiB", todo="pass a runbook document or a script"
-        )
+    limits.RUNBOOK.check(name, len(data))
     text = decode_text(data, name).replace("\r\n", "\n")
     if not text.strip():
         raise NotARunbook(
@@ -247,7 +241,7 @@ def preview_file(path: Path) -> str:
 
 def read_bytes(path: Path) -> bytes:
     """Return the content of a script or program. Raises :class:`BadInput` if it is too large."""
-    return read_bounded(path, MAX_PROGRAM_BYTES, "a program")
+    return read_bounded(path, limits.PROGRAM)
 
 
 def _find_repository(directory: Path) -> Path:
@@ -349,17 +343,17 @@ def _interpreter_for(name: str) -> list[str]:
     if not Path(name).is_file():
         return []
     with Path(name).open("rb") as file:
-        return interpreter_command(Path(name), preview_text(file.read(MAX_RUNBOOK_BYTES)))
+        return interpreter_command(Path(name), preview_text(file.read(limits.RUNBOOK.size)))
 
 
 def read_file_start(name: str, alternative: str = "") -> bytes:
-    """Return the content of the file ``name``, truncated to one byte more than ``MAX_RUNBOOK_BYTES``.
+    """Return the content of the file ``name``, truncated to one byte more than the limit for a runbook.
 
     Raise :class:`BadInput` if the file is unreadable. The text ``alternative`` is appended to the suggested fix.
     """
     try:
         with Path(name).open("rb") as file:
-            content = file.read(MAX_RUNBOOK_BYTES + 1)
+            content = file.read(limits.RUNBOOK.size + 1)
     except OSError as error:
         raise BadInput(f"{name}: {error.strerror or error}", todo=f"pass a readable file{alternative}") from None
     return content

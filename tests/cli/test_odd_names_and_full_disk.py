@@ -1,0 +1,136 @@
+"""No command crashes, prints forged lines or leaves a broken file because of a file's name or a full disk."""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import re
+import shutil
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from click.testing import Result
+from markdown_it import MarkdownIt
+
+from harness.errors import ExitCode
+from tests.support.cli import OLD_NODE, PAGE, SIM, TEXT, error_message, ovnswap
+from tests.support.full_disk import full_disk
+from tests.support.messages import mentions
+
+pytestmark = pytest.mark.slow
+
+ODD = os.fsdecode(b"k\xf6ln\n::warning::forged\n\n![forged](x)<img src=x>##[group]\x1b[2J")
+HARMFUL = "kubectl delete pods -n kube-system --selector app=ovn-central"
+QUICK_GATE = ("--members", "3", "--jobs", "1", "--replays", "0", "--runs", "1")
+QUICK_GATE += ("--kube-ovn", "v1.16.2", "--kubernetes", "1.36")
+
+
+@pytest.fixture(autouse=True)
+def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    (tmp_path / "work").mkdir()
+    monkeypatch.chdir(tmp_path / "work")
+    return tmp_path
+
+
+def check_log(text: str) -> None:
+    assert "\x1b" not in text
+    assert not re.search(r"(?m)^\s*::warning::forged", text), text
+
+
+def check_result(result: Result, code: ExitCode, directory: Path) -> None:
+    """Check the exit code, the output, and every report that the command wrote."""
+    assert result.exit_code == code, result.output
+    check_log(result.output)
+    for path in directory.rglob("*"):
+        if not path.is_file() or "input" in path.name:
+            continue
+        text = path.read_text(encoding="utf-8")
+        match path.suffix:
+            case ".json":
+                json.loads(text)
+            case ".jsonl":
+                assert all(map(json.loads, text.splitlines()))
+            case ".xml":
+                ElementTree.fromstring(text)
+            case ".md":
+                assert "<img" not in re.sub("<!--.*?-->", "", MarkdownIt().render(text))
+            case ".html":
+                assert "<img" not in text
+            case ".txt" | ".sh":
+                check_log(text)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("status",),
+        ("status", "-o", "json", "-f", "status.json"),
+        ("check", "remove", OLD_NODE),
+        ("plan", "remove", OLD_NODE),
+        ("plan", "remove", OLD_NODE, "-f", f"{ODD}.txt"),
+        ("plan", "remove", OLD_NODE, "-f", "plan.md"),
+        ("plan", "remove", OLD_NODE, "-f", "plan.sh"),
+        ("apply", "remove", OLD_NODE, *SIM, "--journal", f"{ODD}.jsonl", "--report", f"{ODD}.html"),
+        ("rehearse", "remove", OLD_NODE, "--runs", "1", "--jobs", "1", "--report", ODD),
+    ],
+    ids=lambda command: f"{command[0]}-{len(command)}{Path(command[-1]).suffix}",
+)
+def test_command_accepts_cluster_input_with_odd_name(command: tuple[str, ...], work: Path) -> None:
+    files = [shutil.copy(PAGE / name, f"input{ODD}{name}") for name in ("pods.txt", "nb.txt", "sb.txt")]
+
+    check_result(ovnswap(*command, *files), ExitCode.OK, work)
+
+
+@pytest.mark.parametrize(
+    ("suffix", "text"),
+    [(".md", f"# Bounce\n\n```sh\n{HARMFUL}\n```\n"), (".sh", f"#!/bin/bash\n{HARMFUL}\n")],
+    ids=["md", "sh"],
+)
+def test_gate_lint_and_replay_accept_procedure_with_odd_name(suffix: str, text: str, work: Path) -> None:
+    Path(name := f"input{ODD}{suffix}").write_text(text)
+
+    gated = ovnswap(
+        "gate", name, *QUICK_GATE, "-o", "github", "--report", "report", env={"GITHUB_STEP_SUMMARY": "job.md"}
+    )
+
+    check_result(gated, ExitCode.FAILED, work)
+    assert "%0A" in gated.stdout.splitlines()[0]
+    assert all("##[" not in line or line.startswith("::") for line in gated.output.splitlines())
+    for command in (("replay",), ("lint", name)):
+        check_result(ovnswap(*command), ExitCode.FAILED, work)
+
+
+def test_init_accepts_directory_with_odd_name(work: Path) -> None:
+    check_result(ovnswap("init", ODD), ExitCode.OK, work)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("init", "project"),
+        ("collect", "-f", "old.txt"),
+        ("status", *TEXT, "-f", "old.txt"),
+        ("status", *TEXT, "-o", "prometheus", "-f", "old.txt"),
+        ("plan", "remove", OLD_NODE, *TEXT, "-f", "new.json"),
+        ("apply", "remove", OLD_NODE, *SIM, "--journal", "new.jsonl"),
+        ("rehearse", "remove", OLD_NODE, *SIM, "--runs", "1", "--jobs", "1", "--report", "report"),
+        ("gate", "../bounce.sh", *QUICK_GATE, "--report", "report"),
+        ("lab", "--", "true"),
+    ],
+    ids=lambda command: f"{command[0]}-{len(command)}",
+)
+def test_full_disk_is_reported_and_leaves_no_broken_file(command: tuple[str, ...], work: Path) -> None:
+    (work / "bounce.sh").write_text(f"#!/bin/bash\n{HARMFUL}\n")
+    Path("old.txt").write_text("old")
+
+    with full_disk():
+        result = ovnswap(*command)
+
+    assert result.exit_code in (ExitCode.USAGE, ExitCode.FAILED), result.output
+    assert mentions(error_message(result), "cannot write", os.strerror(errno.EFBIG), "->")
+    assert "None" not in error_message(result)
+    files = {path.name: path.read_text() for path in work.rglob("*") if path.is_file() and path.name != "bounce.sh"}
+    assert files == {"old.txt": "old"}

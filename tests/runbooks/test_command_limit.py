@@ -1,0 +1,45 @@
+"""Only commands count toward the limit of an analyzed file, and the refusal names that limit."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.errors import ExitCode
+from harness.runbooks import tracer
+from tests.support.cli import ovnswap
+from tests.support.messages import mentions
+
+pytestmark = pytest.mark.slow
+
+BACKUP = "```bash\nkubectl ko sb backup\n```\n\n"
+RESTART = """```bash
+kubectl rollout restart deployment/ovn-central -n kube-system
+kubectl rollout status deployment/ovn-central -n kube-system
+```
+"""
+
+
+@pytest.fixture(autouse=True)
+def low_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tracer, "MAX_COMMANDS", 17)
+
+
+def test_headings_and_sample_output_do_not_count_as_commands(tmp_path: Path) -> None:
+    incidents = "".join(f"### Incident {number}\n\n```text\npaged at {number} past\n```\n\n" for number in range(40))
+    (path := tmp_path / "history.md").write_text(f"# Restart\n\n{BACKUP}{incidents}{RESTART}")
+
+    result = ovnswap("lint", str(path))
+
+    assert result.exit_code == ExitCode.OK, result.output
+
+
+def test_refusal_names_limit_instead_of_valid_command(tmp_path: Path) -> None:
+    (path := tmp_path / "long.md").write_text(f"# Restart\n\n{BACKUP * 18}{RESTART}")
+
+    result = ovnswap("lint", str(path))
+
+    assert result.exit_code == ExitCode.USAGE
+    assert mentions(result.output, "17 commands")
+    assert "not understood" not in result.output
