@@ -14,7 +14,7 @@ from harness.cli.options.common import files_argument, output_options, source_op
 from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup, is_option_set
 from harness.errors import BadInput, ExitCode, parsing_file
-from harness.util.decoding import decode_text
+from harness.util.decoding import UndecodableFile, decode_text
 lazy from harness.cli.inputs.cluster_source import ClusterSource
 lazy from harness.cli.inputs.files import reject_cluster_file
 lazy from harness.cli.inputs.lab_spec import build_lab_spec
@@ -211,6 +211,9 @@ def _read_or_run(
             kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), [base.versions.kube_ovn]
         except BadInput as error:
+            has_encoding_finding = primary is not None and primary.wrong_for_bash is not None
+            if isinstance(error, UndecodableFile) and not has_encoding_finding:
+                raise
             if not (isinstance(parse_error, source_file.NotARunbook) and error.kind is RunbookProblem.NO_EFFECT):
                 print_message(f"note: the file is only analyzed, not run: {error}")
     if parse_error is not None:

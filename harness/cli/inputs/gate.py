@@ -122,6 +122,8 @@ class GateInput:
             return [_run_gate(self.program, settings, baseline)]
         except UnusableBaseline, SizeMismatch:
             raise
+        except UndecodableFile:
+            raise  # Another method could pass a file that cannot run.
         except BadInput as error:
             return self._run_without_program(self.program, error, settings, baseline)
 
