@@ -256,6 +256,19 @@ def is_unmarked_collection_truncated(outputs: Sequence[tuple[str, str]]) -> bool
     )
 
 
+def upgrade_plan_source(data: bytes) -> bytes:
+    """Return the content of a file, with valid UTF-8 for the names of input files if it is a plan in JSON.
+
+    Up to 0.9.0, ``plan -o json`` printed the bytes of each name as they were, in ``source`` and in any message.
+    """
+    if not data.startswith(b'{\n  "apiVersion": "ovnswap/v1",\n  "kind": "Plan",'):
+        return data
+    source = re.search(rb'(?m)^  "source": "(.*)",$', data)
+    for name in source[1].split(b", ") if source else ():
+        data = data.replace(name, name.decode(errors="replace").encode())
+    return data
+
+
 def migrate_project_file(document: dict[str, Any]) -> dict[str, Any]:
     """Return the parsed file ``document`` without the keys that no longer exist.
 

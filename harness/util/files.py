@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from harness.errors import BadInput
+from harness.migrations import upgrade_plan_source
 from harness.util.decoding import decode_text, sanitize_quoted_output
 from harness.util.limits import CLUSTER_FILE, SizeLimit
 from harness.util.terminal_text import printable
@@ -51,6 +52,7 @@ class TextFiles:
             raise BadInput(f"{option}{name}: {error.strerror or error}", todo="pass a readable file") from None
         if not data.strip():
             raise BadInput(f"{option}{name} is empty", todo="check the command that created it")
+        data = upgrade_plan_source(data)
         return decode_text(sanitize_quoted_output(data), f"{option}{name}")
 
 

@@ -19,12 +19,13 @@ from harness.gate.baselines.approvals import parse_approvals
 from harness.gate.changed_files import FileReaders
 from harness.gate.controllers.controller import load_manifests
 from harness.operations.replan import read_receipt_file
+from harness.procedures.plan import load
 from harness.project.config import load_config
 from harness.runbooks.execution.program import PreparedProgram
 from harness.runbooks.formats import source_file
 from harness.util.decoding import UndecodableFile
 from harness.util.files import TextFiles
-from tests.support.cli import TEXT, error_of, ovnswap
+from tests.support.cli import OLD_NODE, TEXT, error_of, ovnswap
 from tests.support.paths import TRANSCRIPTS_DIR
 
 CLUSTER = (TRANSCRIPTS_DIR / "clusters" / "version-1.txt").read_text(encoding="utf-8")
@@ -132,6 +133,27 @@ def test_output_does_not_overwrite_protected_file_in_other_encoding(data: bytes)
 def test_command_does_not_run_script_in_code_page(command: str) -> None:
     save("run.sh", f"#!/bin/bash\necho {SITE}\n{RESTART}\n".encode("cp1252"))
     assert error_of(ovnswap(*command.split(), "run.sh"), UndecodableFile).seen.startswith("run.sh:2: ")
+
+
+def test_gate_rejects_utf16_script_that_lint_reports() -> None:
+    save("run.sh", f"#!/bin/bash\n{RESTART}\n".encode("utf-16"))
+    assert "UTF-16" in error_of(ovnswap("gate", "run.sh", "--runs", "1", "--jobs", "1"), UndecodableFile).seen
+    assert "SAVED-FOR-WINDOWS" in ovnswap("lint", "run.sh").stdout
+
+
+@pytest.mark.parametrize("command", ["lint", "gate"])
+def test_command_rejects_runbook_with_undecodable_helm_values(command: str) -> None:
+    save("values.yaml", f"site: {SITE}\n".encode("cp1252"))
+    save("page.md", b"1. `helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system -f values.yaml`\n")
+    assert error_of(ovnswap(command, "page.md"), UndecodableFile).seen.startswith("values.yaml:1: ")
+
+
+def test_earlier_plan_opens_with_invalid_bytes_only_in_names_of_its_inputs() -> None:
+    plan = ovnswap("plan", "remove", OLD_NODE, save("site.txt", CLUSTER.encode()), "-o", "json").stdout
+    data = plan.encode().replace(b"site.txt", b"malm\xf6.txt")
+    assert load(TextFiles().read(save("plan.json", data), ""), "plan.json").digest == load(plan, "plan.json").digest
+    with pytest.raises(UndecodableFile):
+        TextFiles().read(save("plan.json", data.replace(b"guarded", b"gu\xe4rded")), "")
 
 
 def test_program_gets_undecodable_data_file_unchanged_but_no_such_script() -> None:
