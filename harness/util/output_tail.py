@@ -38,11 +38,15 @@ class OutputTail:
             del self._kept[: -self._size]
             return bool(data)
 
-    def read(self, size: int | None = None) -> str:
+    def read_bytes(self, size: int | None = None) -> bytes:
         """Return the kept output, or its last ``size`` bytes. It includes every write that has completed."""
         self.drain()
         with self._lock:
-            return self._kept[-(size or self._size) :].decode(errors="replace")
+            return bytes(self._kept[-(size or self._size) :])
+
+    def read(self, size: int | None = None) -> str:
+        """Return :meth:`read_bytes` as text for a report."""
+        return self.read_bytes(size).decode(errors="replace")
 
     def clear(self) -> None:
         self.drain()

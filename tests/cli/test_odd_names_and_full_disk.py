@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -14,7 +15,12 @@ import pytest
 from click.testing import Result
 from markdown_it import MarkdownIt
 
+from harness.cli.output import show
+from harness.cluster import CENTRAL, ClusterView
 from harness.errors import ExitCode
+from harness.procedures import guarded, steps
+from harness.procedures.plan import Plan
+from harness.report.plan_changes import Change, change_lines
 from tests.support.cli import OLD_NODE, PAGE, SIM, TEXT, error_message, ovnswap
 from tests.support.full_disk import full_disk
 from tests.support.messages import mentions
@@ -22,6 +28,8 @@ from tests.support.messages import mentions
 pytestmark = pytest.mark.slow
 
 ODD = os.fsdecode(b"k\xf6ln\n::warning::forged\n\n![forged](x)<img src=x>##[group]\x1b[2J")
+TITLE = "::warning::forged ![forged](x) <img src=x>"
+JOB_SUMMARY = {"GITHUB_STEP_SUMMARY": "job.md"}
 HARMFUL = "kubectl delete pods -n kube-system --selector app=ovn-central"
 QUICK_GATE = ("--members", "3", "--jobs", "1", "--replays", "0", "--runs", "1")
 QUICK_GATE += ("--kube-ovn", "v1.16.2", "--kubernetes", "1.36")
@@ -92,15 +100,48 @@ def test_command_accepts_cluster_input_with_odd_name(command: tuple[str, ...], w
 def test_gate_lint_and_replay_accept_procedure_with_odd_name(suffix: str, text: str, work: Path) -> None:
     Path(name := f"input{ODD}{suffix}").write_text(text)
 
-    gated = ovnswap(
-        "gate", name, *QUICK_GATE, "-o", "github", "--report", "report", env={"GITHUB_STEP_SUMMARY": "job.md"}
-    )
+    gated = ovnswap("gate", name, *QUICK_GATE, "-o", "github", "--report", "report", env=JOB_SUMMARY)
 
     check_result(gated, ExitCode.FAILED, work)
     assert "%0A" in gated.stdout.splitlines()[0]
     assert all("##[" not in line or line.startswith("::") for line in gated.output.splitlines())
     for command in (("replay",), ("lint", name)):
         check_result(ovnswap(*command), ExitCode.FAILED, work)
+
+
+def remove_with_odd_title(view: ClusterView, name: str) -> Plan:
+    plan = guarded.remove(view, name)
+    return replace(plan, steps=(steps.RunCommand(TITLE, ["true", TITLE]), *plan.steps))
+
+
+def remove_and_lose_quorum(view: ClusterView, name: str) -> Plan:
+    """Return a removal after which a restart loses quorum."""
+    plan, restart = remove_with_odd_title(view, name), steps.RestartRollout("Deployment", CENTRAL)
+    return replace(plan, steps=(*plan.steps, restart, plan.steps[0], steps.Sleep(60)))
+
+
+def test_step_title_stays_text_in_gate_reports_and_replay(work: Path) -> None:
+    procedure = f"{__name__}:remove_and_lose_quorum"
+
+    gated = ovnswap("gate", procedure, *QUICK_GATE, "-o", "github", "--report", "report", env=JOB_SUMMARY)
+
+    check_result(gated, ExitCode.FAILED, work)
+    check_result(ovnswap("replay"), ExitCode.FAILED, work)
+
+
+def test_step_title_stays_text_in_decision_page(work: Path) -> None:
+    procedure = f"{__name__}:remove_with_odd_title"
+
+    result = ovnswap("rehearse", procedure, OLD_NODE, *SIM, "--runs", "1", "--jobs", "1", "--report", "report")
+
+    check_result(result, ExitCode.OK, work)
+    assert "forged" in Path("report/report.html").read_text(encoding="utf-8")
+
+
+def test_table_of_changes_shows_values_as_text(capsys: pytest.CaptureFixture[str]) -> None:
+    show(change_lines([Change("labels", f"{'a' * 200} ::warning::forged", TITLE)]), None)
+
+    check_log(capsys.readouterr().out)
 
 
 def test_init_accepts_directory_with_odd_name(work: Path) -> None:

@@ -8,6 +8,7 @@ from harness.cli import replay_records
 from harness.cluster.backups.backup_file import MAX_BACKUP_BYTES
 from harness.emulator.helm import values
 from harness.emulator.sandbox.bubblewrap import TMPFS_SIZE
+from harness.executors.kube.credentials import MAX_PLUGIN_OUTPUT_BYTES
 from harness.gate.report import github
 from harness.operations.custom.local_commands import MAX_SHOWN_OUTPUT_BYTES
 from harness.pasted.kube_objects import MAX_YAML_SIZE
@@ -38,6 +39,7 @@ FILE_LIMITS = {
 SIZES = {name: limit.size for name, limit in FILE_LIMITS.items()} | {
     "YAML output of one command in such a file": MAX_YAML_SIZE,
     "Backup, also after decompression": MAX_BACKUP_BYTES,
+    "Output of a credential plugin": MAX_PLUGIN_OUTPUT_BYTES,
     "Line of a runbook": source_file.MAX_LINE_BYTES,
     "File that a script calls": source_file.MAX_CALLED_FILE_BYTES,
     "Value in the built-in shell": expressions.MAX_VALUE_LENGTH,

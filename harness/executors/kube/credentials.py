@@ -24,6 +24,8 @@ from harness.executors.kube import redaction
 from harness.executors.kube.kubeconfig import Context, KubeconfigEntry
 from harness.executors.kube.redaction import one_line
 from harness.util.decoding import decode_text
+from harness.util.limits import MIB, format_size
+from harness.util.output_tail import OutputTail
 
 TOKEN_FILE_LIFETIME = 60.0
 """Seconds after which a ``tokenFile`` is read again, as in client-go."""
@@ -31,6 +33,7 @@ TOKEN_FILE_LIFETIME = 60.0
 OIDC_MARGIN = 5.0
 """Seconds before its expiry at which an OIDC token is refreshed. kubectl refreshes only within the last 10 seconds."""
 
+MAX_PLUGIN_OUTPUT_BYTES = MIB
 PLUGIN_TIMEOUT = 300.0
 """Seconds that a plugin may run. This leaves time for a login in a browser."""
 
@@ -220,24 +223,30 @@ def run_credential_plugin(context: Context) -> PluginOutput:
     request = json.dumps({"apiVersion": version, "kind": "ExecCredential", "spec": spec}, default=str)
     variables = {item.get_string("name"): item.get_string("value") for item in plugin.get_mappings("env")}
     program = str(plugin.file.absolute().parent / command) if os.sep in command else command
+    stdout = OutputTail(MAX_PLUGIN_OUTPUT_BYTES)
     try:
         process = subprocess.run(
             [program, *plugin.get_strings("args")],
             env={**os.environ, **variables, "KUBERNETES_EXEC_INFO": request},
             stdin=None if is_interactive else subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
+            stdout=stdout.fileno(),
             timeout=PLUGIN_TIMEOUT,
             check=False,
         )
+        response = stdout.read_bytes()
     except OSError as error:
         raise failed(str(error.strerror), one_line(plugin.get_string("installHint") or "install the plugin")) from None
     except subprocess.TimeoutExpired:
         raise failed(f"timed out after {PLUGIN_TIMEOUT:g} s") from None
     except ValueError:
         raise plugin.invalid_entry_error("exec.args or exec.env contains an invalid character") from None
+    finally:
+        stdout.close()
+    if stdout.is_truncated:
+        raise failed(f"its output exceeds the limit of {format_size(MAX_PLUGIN_OUTPUT_BYTES)}")
     if process.returncode:
         raise failed(f"exit code {process.returncode}; its error output, if any, is shown above")
-    if (output := _parse(process.stdout, version)) is None:
+    if (output := _parse(response, version)) is None:
         raise failed(f"its output is not a {version} ExecCredential with a token or a certificate and key")
     return output
 

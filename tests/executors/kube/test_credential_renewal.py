@@ -17,6 +17,7 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 
 from harness.errors import ExitCode, OvnswapError, Refused, StepFailed
 from harness.executors.kube import api, credentials, executor, kubeconfig
+from harness.executors.kube.credentials import MAX_PLUGIN_OUTPUT_BYTES
 from tests.support.cli import ovnswap
 from tests.support.lab.gateways import LOOPBACK
 from tests.support.lab.kubeconfigs import CONTEXT, NAMESPACE, Setup, prepare_setup
@@ -143,6 +144,14 @@ def test_failed_renewal_is_reported_without_credential(setup: Setup, changed: bo
     result = setup.run_exec(client)
     assert (result.query_failed, result.is_outcome_unknown) == (True, False)
     setup.check_no_secret(f"{raised.value} {result}")
+
+
+def test_plugin_output_above_limit_is_refused(setup: Setup) -> None:
+    store_in_plugin(setup, setup.token("alice"))
+    setup.use_plugin(f"yes '' | head -c {MAX_PLUGIN_OUTPUT_BYTES}")  # JSON may start with white space.
+    setup.save()
+    with pytest.raises(OvnswapError, match="1 MiB"):
+        setup.read_pod(setup.connect())
 
 
 def test_renewal_ignores_kubeconfig_whose_impersonation_has_changed(setup: Setup) -> None:
