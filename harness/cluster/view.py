@@ -586,6 +586,8 @@ class ClusterView:
         default_factory=dict, init=False, repr=False, compare=False
     )
     _nodes_by_name: dict[str, Node] = field(default_factory=dict, init=False, repr=False, compare=False)
+    _nodes_by_address: dict[str, Node] = field(default_factory=dict, init=False, repr=False, compare=False)
+    _pods_by_app: dict[str, tuple[Pod, ...]] = field(default_factory=dict, init=False, repr=False, compare=False)
     _cluster_id_cache: dict[Database, str | None] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Caches for frequently called methods."""
 
@@ -601,11 +603,9 @@ class ClusterView:
 
     def node_at(self, address: str) -> Node | None:
         """Return the node whose IP is the host of ``address``, or None."""
-        host = host_of(address)
-        for node in self.nodes:
-            if node.address == host:
-                return node
-        return None
+        if not self._nodes_by_address:
+            self._nodes_by_address.update({node.address: node for node in reversed(self.nodes)})
+        return self._nodes_by_address.get(host_of(address))
 
     def name_at(self, address: str) -> str:
         """Return the name of the node at ``address``, or the host if no node has that address."""
@@ -632,7 +632,10 @@ class ClusterView:
 
     def pods_of(self, app: str) -> tuple[Pod, ...]:
         """Return the pods whose ``app`` label has this value, including terminating and Failed pods."""
-        return tuple([pod for pod in self.pods if pod.app == app])
+        cached = self._pods_by_app.get(app)
+        if cached is None:
+            cached = self._pods_by_app[app] = tuple([pod for pod in self.pods if pod.app == app])
+        return cached
 
     def central_pod(self, node: str) -> Pod | None:
         """Return the ovn-central pod on ``node``. Prefer an active pod to a terminating one, and ignore Failed pods."""

@@ -169,7 +169,10 @@ def classify_remarks(
     outputs |= {PODS: [item.source for item in facts.pods], NODES: [item.source for item in facts.nodes]}
     unready = {pod.name for pod in pods if not pod.ready}
     names = {name for node in nodes for name in (node.name, node.address)}.union(pod.name for pod in pods)
-    named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)", re.ASCII)
+    # Compiling a pattern with thousands of names is slow, so it has only those that occur in the lines.
+    subjects = "\n".join(item.about for item in facts.problem_lines)
+    alternatives = "|".join([re.escape(name) for name in sorted(names) if name in subjects] or ["(?!)"])
+    named = re.compile(rf"(?<![\w.-])(?:{alternatives})(?![\w-]|\.\w)", re.ASCII)
     fault_lines = [
         item for item in facts.problem_lines if item.pod not in unready and (not item.about or named.search(item.about))
     ]

@@ -259,8 +259,9 @@ def _read_outage_facts(
 def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCommand) -> None:
     node_files.reject_partial_report(section)
     facts.logs += log_lines(section, command.pod)
-    facts.changes += find_changes(section)
-    pods, nodes, is_object = _read_objects(facts, section)
+    pods, nodes, object_spans = _read_objects(facts, section)
+    is_object = bool(object_spans)
+    facts.changes += find_changes(section, object_spans)
     understood = {change.source.line for change in facts.changes if change.source.name == section.name}
     if not is_object:
         pods = kubectl_tables.mark_replaced_pods(list(kubectl_tables.pod_rows(section)))
@@ -326,11 +327,13 @@ def _read_check_results(facts: PastedFacts, section: CommandSection, command: Pa
     return explained | {item.source.line for item in probe_lines}
 
 
-def _read_objects(facts: PastedFacts, section: CommandSection) -> tuple[list[PodRow], list[NodeRow], bool]:
-    """Return the section's pods and nodes, and whether it has any objects. Add other objects to ``facts``."""
-    pods, nodes, is_object = [], [], False
+def _read_objects(
+    facts: PastedFacts, section: CommandSection
+) -> tuple[list[PodRow], list[NodeRow], list[tuple[int, int]]]:
+    """Return the section's pods and nodes, and the span of every object. Add other objects to ``facts``."""
+    pods, nodes, spans = [], [], []
     for parsed in parse_objects(section):
-        is_object = True
+        spans.append(parsed.span)
         kind = parsed.item["kind"]
         if kind == "Pod":
             row = as_pod(parsed)
@@ -343,7 +346,7 @@ def _read_objects(facts: PastedFacts, section: CommandSection) -> tuple[list[Pod
             facts.objects.append(parsed)
         else:
             facts.releases.read_version_object(parsed.item)
-    return pods, nodes, is_object
+    return pods, nodes, spans
 
 
 def _find_server_error(text: Text) -> tuple[InputLocation, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from harness.pasted.command_effects import ALL, BOTH, NODES, NOTHING, SERVERS, Parts, changed_parts, mentioned_databases
@@ -34,8 +34,8 @@ _COMMAND_PREFIX = re.compile(
 )
 """Text that can precede a command: a prompt, a list or ``history`` number, or a word such as "ran"."""
 _RUNS = re.compile(r"\./\S+\.sh\b|k -|(?:sudo |/usr/bin/)(?:k -|reboot|\S+\.sh$)")
-_HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":", re.MULTILINE)
-"""Matches a pod description. The commands in it belong to containers, and were not run by the user."""
+_COMMAND_HEADING = re.compile(r" *(?:- )?(?:[Cc]ommand|Args|args):")
+"""A line of a pod description. The commands in it belong to containers, and were not run by the user."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
 """A table row for a pod other than ovn-central."""
 _POD_HEADER = re.compile(r"\s*(?:NAMESPACE +)?NAME +READY +STATUS +RESTARTS [A-Z -]*$")
@@ -72,16 +72,18 @@ class InterleavedLine(NamedTuple):
     lasts: bool = False
 
 
-def find_changes(section: CommandSection) -> Iterator[InterleavedLine]:
+def find_changes(section: CommandSection, json_spans: Sequence[tuple[int, int]]) -> Iterator[InterleavedLine]:
     """Yield the section's command if it changes the cluster, and any changes that its output shows.
 
     The output is searched for commands after any prompt or inside a sentence, and for confirmations of changes.
+    ``json_spans`` are the offsets of valid JSON objects, in order. They are skipped, because their text is only data.
     """
     command_parts = changed_parts(section.command) if section.command else NOTHING
     if command_parts:
         yield InterleavedLine(section.source(section.line - 1), section.command, command_parts)
-    has_commands = _HAS_COMMANDS.search(section.text) is not None
-    for number, line in section.lines():
+    lines = list(_lines_outside(section, json_spans))
+    has_commands = '"command":' in section.text or any(_COMMAND_HEADING.fullmatch(line) for _, line in lines)
+    for number, line in lines:
         text = line.strip()
         if _KICKED.fullmatch(text) is not None:
             parts = mentioned_databases(section.command)
@@ -94,6 +96,16 @@ def find_changes(section: CommandSection) -> Iterator[InterleavedLine]:
             parts = ALL if _DONE.fullmatch(text) else _embedded_command_effects(text)
         if parts - command_parts and "dry run" not in text:
             yield InterleavedLine(section.source(number), text, parts)
+
+
+def _lines_outside(section: CommandSection, spans: Sequence[tuple[int, int]]) -> Iterator[tuple[int, str]]:
+    """Yield the (line number, text) pairs of the text before, between and after ``spans``."""
+    text, position, number = section.text, 0, section.line
+    for start, end in (*spans, (len(text), len(text))):
+        between = text[position:start]
+        if between.strip(", \n"):
+            yield from enumerate(between.split("\n"), number)
+        position, number = end, number + text.count("\n", position, end)
 
 
 def _embedded_command_effects(line: str) -> Parts:

@@ -48,12 +48,14 @@ _ITEM_SEPARATOR = re.compile(r"[\s,]*")
 class ParsedObject:
     """A parsed object, whose ``item`` always has a ``kind`` key.
 
-    ``is_list_item`` is true if the object is part of a list, which kubectl prints when no name is given.
+    ``is_list_item`` is true if the object is part of a list, which kubectl prints when no name is given. ``span`` is
+    the start and end offset of the object's JSON document or list item in the section's text, or (0, 0) for YAML.
     """
 
     source: InputLocation
     item: Object
     is_list_item: bool = False
+    span: tuple[int, int] = (0, 0)
 
 
 def parse_objects(section: CommandSection) -> Iterator[ParsedObject]:
@@ -62,7 +64,7 @@ def parse_objects(section: CommandSection) -> Iterator[ParsedObject]:
     Raise :class:`harness.errors.BadInput` if Kubernetes JSON or YAML is malformed or truncated.
     """
     text = section.text
-    if _QUOTED_KEYS.search(text) is not None and _JSON_START.search(text) is None:
+    if _JSON_START.search(text) is None and _QUOTED_KEYS.search(text) is not None:
         text = _QUOTED_KEYS.sub(r"\1\2:", text)
         section = replace(section, text=text)
     if "deploy" in section.command and _EMPTY_LIST_PATTERN.search(text) is not None:
@@ -84,13 +86,12 @@ def _parse_json(section: CommandSection) -> Iterator[ParsedObject]:
         if _KUBERNETES_KEY.search(text, start, start + 2000) is None:
             position += 1
             continue
+        is_list = _JSON_LIST_START_PATTERN.match(text, start) is not None
         try:
             for item, where, end in _decode_items(text, start):
                 position = end
                 number, counted = number + text.count("\n", counted, where), where
-                yield from _yield_if_relevant(
-                    item, section.source(number), is_list_item=_JSON_LIST_START_PATTERN.match(text, start) is not None
-                )
+                yield from _yield_if_relevant(item, section.source(number), is_list_item=is_list, span=(where, end))
         except (ValueError, RecursionError) as error:
             line = section.line + text.count("\n", 0, max(getattr(error, "pos", 0), position))
             seen = "invalid or truncated JSON"
@@ -122,7 +123,9 @@ def _decode_items(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
     yield None, position, position + end - len(opening)
 
 
-def _yield_if_relevant(item: Any, source: InputLocation, *, is_list_item: bool) -> Iterator[ParsedObject]:
+def _yield_if_relevant(
+    item: Any, source: InputLocation, *, is_list_item: bool, span: tuple[int, int] = (0, 0)
+) -> Iterator[ParsedObject]:
     """Yield ``item`` if it is a pod, a node, a workload or the output of ``kubectl version``.
 
     Raise :class:`BadInput` if it has the fields of a pod, node or workload, but its ``kind`` does not match them.
@@ -132,7 +135,7 @@ def _yield_if_relevant(item: Any, source: InputLocation, *, is_list_item: bool) 
     if item.get("kind") not in KINDS and item.get("apiVersion", "v1") in ("v1", "apps/v1"):
         _check_kind(item, source)
     if item.get("kind") in KINDS or "serverVersion" in item:
-        yield ParsedObject(source, {"kind": "", **item}, is_list_item)
+        yield ParsedObject(source, {"kind": "", **item}, is_list_item, span)
 
 
 def _check_kind(item: Object, source: InputLocation) -> None:

@@ -196,6 +196,8 @@ def merge_rows[Row: PodRow | NodeRow](listings: Iterable[Listing[Row]]) -> tuple
 
 def fill_missing_columns[Row: PodRow | NodeRow](row: Row, other: Row) -> Row:
     """Return ``row`` with its missing columns filled in from ``other``, a row for the same object."""
+    if other is row:
+        return row
     if isinstance(row, PodRow) and isinstance(other, PodRow):
         where = replace(row.pod, node=other.pod.node, address=other.pod.address)
         return replace(row, pod=where, whole=other.whole) if not row.whole else row
@@ -219,4 +221,9 @@ def merge_leader_labels(rows: Sequence[PodRow], listings: Iterable[Listing[PodRo
             known.update({key: value for key, value in listed.get(name, {}).items() if key in LEADER_LABELS})
             if selector is not None:
                 known[selector[1]] = "true" if name in listed else "false"
-    return tuple(replace(row, pod=replace(row.pod, labels={**labels[row.pod.name], **row.pod.labels})) for row in rows)
+    return tuple(
+        replace(row, pod=replace(row.pod, labels={**labels[row.pod.name], **row.pod.labels}))
+        if labels[row.pod.name]
+        else row
+        for row in rows
+    )

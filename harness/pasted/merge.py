@@ -250,7 +250,8 @@ def _resolve_evidence(facts: PastedFacts, listed: Sequence[PodRow]) -> ResolvedE
     """Date the abnormal messages in the input."""
     # The times in ``listed`` are already relative, but log lines have absolute times.
     since = {row.pod.name: row.pod.ready_since for listing in facts.pods for row in listing.rows if row.since_1970}
-    rows = [replace(row, pod=replace(row.pod, ready_since=since.get(row.pod.name))) for row in listed]
+    central = [row for row in listed if row.pod.app == CENTRAL]
+    rows = [replace(row, pod=replace(row.pod, ready_since=since.get(row.pod.name))) for row in central]
     sources = [*(item.source for item in facts.symptoms), *(item.source for item in facts.file_checks)]
     return facts.evidence.resolve(rows, frozenset((source.name, source.line) for source in sources))
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import lru_cache
 from itertools import pairwise
 
 from harness.util.terminal_text import plain_lines
@@ -96,6 +97,7 @@ class UnwrappedText:
         return next((index + 1 for index in indexes if _has_text(self.lines[index])), None)
 
 
+@lru_cache(maxsize=1)  # Each stage of the reader asks for the same text, which can have many megabytes.
 def unwrap(text: str) -> UnwrappedText | None:
     """Return ``text`` with its collections as the script printed them, or None if it has no collection.
 
@@ -130,7 +132,7 @@ def unwrap(text: str) -> UnwrappedText | None:
     is_quoted = not lines[0].startswith(HEADER_START) and not any(item.has_data for item in collections)
     if is_quoted and has_instructions:
         return None
-    return UnwrappedText(lines, collections, has_instructions=has_instructions)
+    return UnwrappedText(tuple(lines), tuple(collections), has_instructions=has_instructions)
 
 
 def _find_header(line: str) -> re.Match[str] | None:

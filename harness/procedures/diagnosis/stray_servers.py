@@ -232,12 +232,9 @@ def _listed_non_members(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
     lost, unready = find_orphaned_members(view)
     explained = {host for hosts in members for host in hosts} | {node.address for node in unready[: len(lost)]}
     explained |= {joiner.host for database in DATABASES for joiner in find_joining_servers(view, database)}
-    non_members = []
-    for node in view.nodes:
-        pod = next((pod for pod in view.pods_of(CENTRAL) if pod.node == node.name and pod.active), None)
-        if pod is not None and node.address in view.node_ips and node.address not in explained:
-            non_members.append((node, pod))
-    return tuple(non_members)
+    listed = set(view.node_ips) - explained
+    pods = {pod.node: pod for pod in reversed(view.pods_of(CENTRAL)) if pod.active}
+    return tuple((node, pods[node.name]) for node in view.nodes if node.address in listed and node.name in pods)
 
 
 def _has_failed_to_join(view: ClusterView, node: Node, pod: Pod) -> bool:
