@@ -682,6 +682,10 @@ def full_name(resource: Resource, name: str) -> str:
     return f"{resource.kind.lower()}{'.' * bool(resource.group)}{resource.group}/{name}"
 
 
+_ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029]")
+"""The characters that Go's JSON encoder escapes, although JSON allows them in a string."""
+
+
 def format_objects(output_format: str, items: Sequence[Object], *, single: bool) -> str:
     """Format objects as JSON or with a JSONPath template. Raise :class:`NeedsRealKubectl` for other output formats."""
     plain = [
@@ -691,7 +695,7 @@ def format_objects(output_format: str, items: Sequence[Object], *, single: bool)
     data = plain[0] if single else item_list
     if output_format == "json":
         text = json.dumps(data, indent=4, sort_keys=True, ensure_ascii=False)
-        return "".join(f"\\u{ord(char):04x}" if char in "<>&\u2028\u2029" else char for char in text) + "\n"
+        return _ESCAPED_BY_GO.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"
     if output_format.startswith("jsonpath={"):
         try:
             return jsonpath.find(output_format.removeprefix("jsonpath="), data)

@@ -78,6 +78,7 @@ def _mark_quoted(text: str) -> str:
     return text.translate(_MARK_QUOTED_TABLE)
 
 
+@lru_cache(maxsize=1024)
 def glob_to_regex(text: str, *, stars: bool = True) -> str:
     """Convert the result of :meth:`WordExpander.expand_marked` to a Python regular expression.
 
@@ -140,7 +141,7 @@ class WordExpander:
             return await self.expand_text(f'"${{{text[1]}}}"' if quoted else f"${{{text[1]}}}") + text[2:]
         if kind in ("simple_expansion", "expansion"):
             parameter = text[1:] if kind == "simple_expansion" else text[2:-1]
-            is_in_string = node.parent is not None and node.parent.type in _ESCAPABLE_CHARACTERS
+            is_in_string = _is_in_string(node)
             values = await self._expand_parameter(parameter, is_in_string=is_in_string, splits=splits and not quoted)
             if isinstance(values, str):
                 return _QUOTES + _mark_quoted(values) if quoted else values.translate(_NO_BRACES)
@@ -282,6 +283,11 @@ class WordExpander:
         return [match[1] if (match := re.fullmatch(capture, value, re.DOTALL)) else value for value in values]
 
 
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)  # tree-sitter finds a parent by descending from the root.
+def _is_in_string(node: Node) -> bool:
+    return node.parent is not None and node.parent.type in _ESCAPABLE_CHARACTERS
+
+
 @lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _group_words(nodes: tuple[Node, ...]) -> tuple[tuple[Node, ...], ...]:
     """Group the nodes that form one word. The grammar starts a new word at a backtick."""
@@ -317,6 +323,7 @@ def _split_parts(node: Node) -> tuple[tuple[str, Node | None], ...]:
     return tuple((_mark_quoted(escape.sub(lambda match: match[1] or "", text)), child) for text, child in parts)
 
 
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _parse_word(text: str) -> Node:
     root = bash_grammar.parse(f": {text}").root_node
     if root.has_error:

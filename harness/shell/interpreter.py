@@ -192,6 +192,7 @@ class ShellHooks:
         raise error
 
 
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _child_by_field(node: Node, name: str) -> Node:
     child = node.child_by_field_name(name)
     if child is None:
@@ -230,6 +231,27 @@ def _find_handler(node: Node) -> str:
     if not hasattr(Shell, name) or (node.next_sibling and node.next_sibling.type == "&"):
         raise Unknown(f"{text[:80]}: not supported by the built-in shell")
     return name
+
+
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
+def _find_operator(node: Node) -> str:
+    """Return the operator of a list or a redirect."""
+    return next(child.type for child in node.children if not child.is_named)
+
+
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
+def _split_case_item(item: Node) -> tuple[tuple[str, ...], tuple[Node, ...]]:
+    """Return the patterns and the statements of an item of ``case``."""
+    if item.child_by_field_name("fallthrough"):
+        raise Unknown("case with ;&: not supported by the built-in shell")
+    patterns = item.children_by_field_name("value")
+    return tuple(_join_adjacent(patterns)), tuple(child for child in item.children if child not in patterns)
+
+
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
+def _parse_test_command(text: str) -> Node:
+    """Return the ``test`` command that is equivalent to ``[ ... ]``."""
+    return bash_grammar.parse(f"test {text[1:-1]}").root_node.children[0]
 
 
 def _has_brace_expansion(assignment: Node) -> bool:
@@ -331,20 +353,28 @@ class Shell:
 
     def create_subshell(self) -> Shell:
         """Return a copy of this shell whose variables, functions and working directory can change independently."""
-        arrays = {name: dict(values) for name, values in self.arrays.items()}
-        copies = {
-            "variables": dict(self.variables),
-            "functions": dict(self.functions),
-            "parameters": [*self.parameters],
-        }
-        return replace(
-            self,
-            files=copy(self.files),
-            arrays=arrays,
-            traps={},
+        # Every pipeline and command substitution gets here, and dataclasses.replace takes several times as long.
+        return Shell(
+            self.programs,
+            copy(self.files),
+            dict(self.variables),
+            record_unsupported=self.record_unsupported,
+            parameters=[*self.parameters],
+            functions=dict(self.functions),
+            name=self.name,
+            last_exit_code=self.last_exit_code,
+            watcher=self.watcher,
+            place=self.place,
+            arrays={name: dict(values) for name, values in self.arrays.items()},
+            associative_arrays=self.associative_arrays,
+            unexported_variables=self.unexported_variables,
+            options=self.options,
+            frames=self.frames,
+            tested=self.tested,
+            loops=self.loops,
             is_sub=True,
-            _shadowed_variables=[],
-            **copies,  # type: ignore[arg-type]
+            captured=self.captured,
+            _origin=self._origin,
         )
 
     def values(self, name: str) -> Mapping[str, str]:
@@ -352,7 +382,8 @@ class Shell:
         if name in ("@", "*"):
             return {str(index): value for index, value in enumerate(self.parameters)}
         if name.isdigit():
-            return dict(zip("0", [self.name, *self.parameters][int(name) :], strict=False))
+            words, index = [self.name, *self.parameters], int(name)
+            return {"0": words[index]} if index < len(words) else {}
         if name in self.variables and name not in ("PWD", "BASH_SOURCE", "LINENO"):
             return self.arrays.get(name) or {"0": self.variables[name]}
         frame = self.frames[0] if self.frames else None
@@ -429,7 +460,7 @@ class Shell:
             raise Unknown(f"{text[:80]}: not supported by the built-in shell")
         inner, output = self.create_subshell(), bytearray()
         inner.options, inner.captured, inner.traps = self.options - {"e"}, True, self._list_inherited_traps()
-        streams = replace(streams, out=self._buffer_writer(output))
+        streams = Streams(self._buffer_writer(output), streams.err, streams.read)
         if node.children[0].type == ">(":
             return "/dev/stdout"
         if source := node.child_by_field_name("redirect"):  # $(<file)
@@ -544,8 +575,7 @@ class Shell:
 
     async def _list(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
         left, right = _child_nodes(node)
-        joined = next(child.type for child in node.children if not child.is_named)
-        if await self._condition_succeeds([left], streams) is not (joined == "&&"):
+        if await self._condition_succeeds([left], streams) is not (_find_operator(node) == "&&"):
             return self.last_exit_code
         return await self._statement(right, streams, redirects)
 
@@ -614,7 +644,7 @@ class Shell:
             return replace(streams, read=Input(f"{await expander.text(node.named_children[-1])}\n".encode()))
         if len(targets) > 1 or (node.type == "heredoc_redirect" and not all(map(_HEREDOC_PART.search, parts))):
             raise Unknown(f"{bash_grammar.node_source(node)[:80]}: not supported by the built-in shell")
-        operator = next(child.type for child in node.children if not child.is_named)
+        operator = _find_operator(node)
         if node.type == "heredoc_redirect":
             body, is_plain = parts.get("heredoc_body"), bash_grammar.node_source(parts["heredoc_start"])[0] in "'\"\\"
             text = bash_grammar.node_source(body) if body and is_plain else await expander.text(body)
@@ -647,8 +677,11 @@ class Shell:
         return Streams(out, err, streams.read)
 
     async def _condition_succeeds(self, nodes: Iterable[Node], streams: Streams) -> bool:
-        with self._override_attributes(tested=True):
+        was_tested, self.tested = self.tested, True
+        try:
             return await self._run_statements(nodes, streams) == 0
+        finally:
+            self.tested = was_tested
 
     async def _if_statement(self, node: Node, streams: Streams) -> int:
         for clause in (node, *(child for child in node.children if child.type in ("elif_clause", "else_clause"))):
@@ -696,14 +729,10 @@ class Shell:
         expander = self._create_expander(streams)
         subject = await expander.text(_child_by_field(node, "value"))
         for item in (child for child in node.named_children if child.type == "case_item"):
-            patterns = item.children_by_field_name("value")
-            if item.child_by_field_name("fallthrough"):
-                raise Unknown("case with ;&: not supported by the built-in shell")
-            for text in _join_adjacent(patterns):
+            patterns, statements = _split_case_item(item)
+            for text in patterns:
                 if re.fullmatch(glob_to_regex(await expander.expand_text(text)), subject):
-                    return await self._run_statements(
-                        [child for child in item.children if child not in patterns], streams
-                    )
+                    return await self._run_statements(statements, streams)
         return 0
 
     async def _variable_assignment(self, node: Node, streams: Streams) -> int:
@@ -785,7 +814,7 @@ class Shell:
             file, first = self._origin
             # The text is parsed again, so its line numbers start at the line of this test.
             with self._override_attributes(_origin=(file, first and first + node.start_point.row)):
-                return await self._command(bash_grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
+                return await self._command(_parse_test_command(text), streams)
         nodes, leaves = node.children[-2:0:-1], list[Node]()
         while nodes:
             child = nodes.pop()

@@ -9,8 +9,11 @@ import base64
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import groupby
 from typing import Any
+
+lazy import jq as jq_library
 
 from harness.shell.awk.compiler import compile_program
 from harness.shell.awk.parser import check_assignable, unescape_string
@@ -121,10 +124,8 @@ async def jq(call: ProgramCall) -> int:
         or len(re.findall(r"[+,;]|\\\(| as |join|tostring", code)) > 6
     ):
         raise Unknown(f"jq {text[:80]}: not supported by the lab")
-    import jq as jq_library
-
     try:
-        values = jq_library.compile(text, args=variables).input_text((await read_input(call, paths)).decode()).all()
+        values = _compile_jq(text, json.dumps(variables)).input_text((await read_input(call, paths)).decode()).all()
     except ValueError as error:
         return call.fail(f"error: {error}", 5)
     style: dict[str, Any] = {"separators": (",", ":")} if "c" in options else {"indent": 2}
@@ -133,6 +134,11 @@ async def jq(call: ProgramCall) -> int:
             [result if "r" in options and isinstance(result, str) else json.dumps(result, ensure_ascii=False, **style)]
         )
     return 0 if "e" not in options else 4 if not values else int(values[-1] is None or values[-1] is False)
+
+
+@lru_cache(maxsize=64)  # Compiling takes longer than running a filter, and a polling loop repeats its filters.
+def _compile_jq(text: str, variables_json: str) -> Any:
+    return jq_library.compile(text, args=json.loads(variables_json))
 
 
 async def cut(call: ProgramCall) -> int:

@@ -107,6 +107,7 @@ SCRIPTS = [
     "X=1; export Y=2; Z=3 bash -c 'echo $X$Y$Z $1' - a; echo $Z; eval 'Q=$X'; echo $Q; env W=4 sh -c 'echo $W'",
     "printf '%-4s|%03d|%s\\n' a 7; printf -v v '%s,' a b; echo ${v%,}; echo -e 'a\\tb'; seq 2 4; basename /a/b.sh .sh",
     """echo '{"items":[{"a":"x","n":1},{"a":"y"}]}' | jq -r --arg w x '.items[] | select(.a == $w) | .a, .n'""",
+    """for w in 1 true 1; do echo 0 | jq --arg w $w '$w'; echo 0 | jq --argjson w $w '$w'; done""",
     """echo '{"a":[1,2]}' | jq -e '.b'; echo $?; echo '{"a":[1,2]}' | jq -c '{a: .a, n: (.a | length)}'""",
     "x=$(exit 3); echo $?; f() { local y=$(exit 3); echo $?; }; f; (cd /tmp; echo $PWD); n=1 && n+=2 && echo $n",
 ]

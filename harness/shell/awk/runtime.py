@@ -105,6 +105,8 @@ def is_numeric(value: Value) -> bool:
 
 
 def is_true(value: Value) -> bool:
+    if type(value) is float:  # Every comparison and match yields a number, so this is by far the most frequent case.
+        return value != 0
     return bool(as_number(value) if is_numeric(value) else as_text(value))
 
 
