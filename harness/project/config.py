@@ -18,12 +18,12 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, build_nesting_error
 from harness.migrations import migrate_project_file
 from harness.project.find import CONFIG_FILE
-from harness.project.procedure_modules import parse_module
 from harness.runbooks.stated_nodes import NODE_NAME_PATTERN, parse_new_nodes
-from harness.runbooks.stub_rules import parse_stubs
 from harness.util import limits
 from harness.util.decoding import decode_text
 from harness.util.files import read_bounded
+lazy from harness.project.procedure_modules import parse_module
+lazy from harness.runbooks.stub_rules import parse_stubs
 
 MAX_MEMBERS = 9
 MAX_STALL_LIMIT = 3600

@@ -13,8 +13,8 @@ from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.runbooks.infer_cluster import InferredCluster, MentionedNodes, next_free_address
 from harness.util.phrases import count_noun
+lazy from harness.runbooks.infer_cluster import InferredCluster, MentionedNodes, next_free_address
 
 _Node = tuple[str, str]
 """A node's name and address."""

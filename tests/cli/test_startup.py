@@ -47,7 +47,7 @@ def test_version_and_help_import_no_subcommand(option: str) -> None:
     assert not {f"harness.cli.commands.{name}" for name in app.COMMANDS} & modules
 
 
-@pytest.mark.parametrize("name", sorted({*app.COMMANDS} - {"guide", "init", "rehearse"}))
+@pytest.mark.parametrize("name", sorted({*app.COMMANDS} - {"guide", "rehearse"}))
 def test_help_of_command_imports_neither_procedures_nor_heavy_package(name: str) -> None:
     """The other commands declare their options or classes with values from the procedures."""
     modules = imported_modules(name, "--help")

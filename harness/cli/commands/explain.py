@@ -17,7 +17,7 @@ from harness.cli.help_text import SectionCommand
 from harness.cli.options.common import output_options
 from harness.errors import BadInput
 lazy from harness.cli.output import check_writable, write
-lazy from harness.invariants import Grade, Invariant
+lazy from harness.invariants import CATALOGUE, Grade, Invariant
 lazy from harness.manual import document_sections
 lazy from harness.manual.topics import format_details, load_details, remove_links
 lazy from harness.procedures.plan import API_VERSION
@@ -93,8 +93,6 @@ def other_explanations() -> list[Explanation]:
     These are the terms and checks of ``summaries.txt``, lint rules, safety rules, properties, faults and steps. They
     are loaded only when an ID is requested.
     """
-    from harness.invariants import CATALOGUE
-
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
     rules = document_sections("lint-rules.md")
     glossary = resources.files("harness.manual").joinpath("summaries.txt").read_text("utf-8")
@@ -112,7 +110,6 @@ def other_explanations() -> list[Explanation]:
 
 def _list_faults() -> list[Explanation]:
     """Return the faults that a rehearsal can inject, followed by those that a lab can only start with."""
-
     initial_only = [fault for name, fault in INITIAL_FAULTS.items() if name not in SELECTABLE_FAULTS]
     return [
         *(_short_explanation(fault.name, fault.description) for fault in SELECTABLE_FAULTS.values()),
