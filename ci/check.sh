@@ -365,6 +365,7 @@ bench() {
   for script in bench/*.py; do
     [[ $script =~ compile|fixed_list|last_release|leader_loss|nb_to_sb|outdated_ports|reboots|restore_at_size|sb_downloads|time_slices|wheels ]] || stage "$script" python "$script"
   done
+  stage "bench/commands" python -m bench.commands
   has cc || return 0
   compiled
   stage "bench/swaps.py, compiled" python bench/swaps.py 5 $COMPILED
