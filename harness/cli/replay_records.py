@@ -62,7 +62,7 @@ _JSON: TypedJson = TypedJson(
     },
     omitted={
         Case: ("seed", "depth", "edits", "turns", "export"),  # ReplayRecord has them in other forms.
-        ClusterSpec: ("omitted_workers",),  # A case has the whole cluster.
+        ClusterSpec: ("omitted_workers", "expected_restarts"),  # A case has the whole cluster.
         PlanRequest: ("function", "compare_backup", "pending", "is_resumed"),
         ReplayArguments: ("command_line", "stated_options"),
     },

@@ -1,6 +1,6 @@
 """Show a planner the workers that a lab does not simulate, so that it builds the plan for the whole cluster.
 
-The last node of such a lab is the stand-in for the omitted workers. They are assumed to be in its state.
+One simulated worker is the stand-in for the omitted ones, which are assumed to be in its state.
 """
 
 from __future__ import annotations

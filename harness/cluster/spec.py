@@ -12,6 +12,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_lists import find_deferred
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
+from harness.cluster.switches import SwitchRestarts
 from harness.cluster.tls import find_real_tls
 from harness.cluster.view import OmittedWorkers
 from harness.errors import BadInput
@@ -123,6 +124,8 @@ class ClusterSpec:
     """The ID and description of each problem of the copied cluster that this lab lacks. Only reports use them."""
     omitted_workers: OmittedWorkers | None = field(default=None, repr=False)
     """The workers of the copied cluster that are not in ``nodes``. See :mod:`harness.rehearsal.workers`."""
+    expected_restarts: SwitchRestarts | None = field(default=None, repr=False)
+    """The forecast for the whole cluster, if the lab omits workers and runs a plan."""
 
     def with_default_versions(self, versions: Versions) -> ClusterSpec:
         """Return this specification with ``versions``, unless it was created with versions of its own."""

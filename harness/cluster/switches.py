@@ -92,12 +92,13 @@ class RestartCounter:
     """A counter of switch restarts. It receives either every pod event or the result of every poll.
 
     A switch is ignored while its node is down or its pod has failed, because a restart then interrupts nothing.
-    In the totals, each restart on the stand-in of ``omitted`` also counts for each omitted worker.
+    In the totals, each restart on the stand-in of ``omitted`` also counts for each omitted worker. ``expected`` is
+    the forecast for the whole cluster, which supplies the facts that one stand-in cannot show.
     """
 
-    def __init__(self, omitted: OmittedWorkers | None = None) -> None:
-        self._stand_in = omitted.stand_in if omitted is not None else None
-        self._omitted_count = len(omitted.nodes) if omitted is not None else 0
+    def __init__(self, omitted: OmittedWorkers | None = None, expected: SwitchRestarts | None = None) -> None:
+        self._expected = expected or SwitchRestarts()
+        self._omitted = omitted or OmittedWorkers((), stand_in="")
         self._serving: dict[Switch, str] = {}
         self._previous: dict[Switch, Sequence[SwitchPod]] = {}
         self._restarting: set[Switch] = set()
@@ -112,12 +113,14 @@ class RestartCounter:
             return None
         # Polls can miss the time during which the new pod was starting.
         concurrent = max(self._max_concurrent, min(self._with_handover, 1))
+        if concurrent > 1:  # The run has deleted a batch of pods, which can be larger than the lab.
+            concurrent = max(concurrent, self._expected.max_concurrent)
         return SwitchRestarts(
             self._with_handover,
             self._without_handover,
             concurrent,
             skipped_handovers=self._skipped_handovers,
-            omitted_workers=self._omitted_count,
+            omitted_workers=len(self._omitted.nodes),
         )
 
     def record_poll(self, nodes: Iterable[Node], pods: Iterable[Pod], workloads: Iterable[Workload]) -> None:
@@ -143,9 +146,10 @@ class RestartCounter:
         serving = self._serving.get(switch)
         if serving is not None and serving not in ready:
             del self._serving[switch]
-            weight = 1 + self._omitted_count if switch.node == self._stand_in else 1
+            weight = 1 + len(self._omitted.nodes) if switch.node == self._omitted.stand_in else 1
             if ready and self._has_surged(switch, serving, ready[0], pods):
-                self._with_handover += weight
+                # If the plan deletes the pods, it ends the rollout before that reaches most workers.
+                self._with_handover += 1 if self._expected.skipped_handovers else weight
             elif ready:
                 self.has_gap = True
             elif serving in active:  # The pod has failed, but was not deleted.

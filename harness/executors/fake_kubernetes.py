@@ -273,7 +273,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     def watch_switches(self) -> SwitchReader:
         """Return a reader for the restarts of ovs-ovn pods from now on."""
         with self.guard():
-            return SwitchWatch(self.kube, self.spec.omitted_workers).counter.read
+            return SwitchWatch(self.kube, self.spec.omitted_workers, self.spec.expected_restarts).counter.read
 
     def client(self) -> Client:
         return self._client

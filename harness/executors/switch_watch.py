@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from fake_kube.cluster import Cluster
 from fake_kube.store import WatchEvent
-from harness.cluster.switches import SWITCH_APPS, RestartCounter, Switch, SwitchPod
+from harness.cluster.switches import SWITCH_APPS, RestartCounter, Switch, SwitchPod, SwitchRestarts
 from harness.cluster.view import OmittedWorkers
 
 
 class SwitchWatch:
     """A watch on the ovs-ovn pods of ``kube``. It sets no timer and makes no choice, so it cannot affect a run."""
 
-    def __init__(self, kube: Cluster, omitted: OmittedWorkers | None = None) -> None:
-        self.counter = RestartCounter(omitted)
+    def __init__(
+        self, kube: Cluster, omitted: OmittedWorkers | None = None, expected: SwitchRestarts | None = None
+    ) -> None:
+        self.counter = RestartCounter(omitted, expected)
         self._kube = kube
         for name in kube.nodes:
             self._update_node(name)

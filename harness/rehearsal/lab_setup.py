@@ -66,12 +66,13 @@ def count_omitted_workers(case: Case) -> int:
 def _omit_unneeded_workers(request: PlanRequest, spec: ClusterSpec, named: frozenset[str]) -> ClusterSpec:
     try:
         with closing(_open_lab(Case(request, spec), workers.omit_workers(spec, named), "sim", None)) as lab:
-            plan = build_plan(request, lab.view(), lab.files)
+            view = lab.view()
+            plan = build_plan(request, view, lab.files)
     except OvnswapError, WaitTimeout:
         return spec  # The caller gets the same error, for the whole cluster.
     if workers.needs_all_workers(plan.steps):
         return spec
-    return workers.omit_workers(spec, named | workers.list_plan_words(plan))
+    return workers.add_forecast(workers.omit_workers(spec, named | workers.list_plan_words(plan)), plan, view)
 
 
 def _open_lab(case: Case, spec: ClusterSpec, backend: str, tape: Tape | None) -> LabExecutor:

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.forecast import Forecast
 from harness.cluster.runs.events import Event, EventKind, StepReference
 from harness.cluster.runs.lab_state import with_lab_reports
 from harness.cluster.runs.recording import MarkKind
 from harness.invariants.procedure.quorum import WorstMargin
+from harness.procedures.steps import RestartOutdated
+from harness.rehearsal.workers import RolloutTimer
 from harness.runner import Progress
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import Observer
@@ -23,6 +26,10 @@ class Timeline:
         self._margin = observer.monitor.get_property(WorstMargin)
         self._view: ClusterView | None = None
         self._leaders: dict[Database, str | None] = {}
+        self._has_fault = False
+        self._rollout: RolloutTimer | None = None
+        self._omitted_seconds_at_zero = 0.0
+        """The time without fault tolerance that the rollout on the omitted workers would add."""
         self.events: list[Event] = []
         self.on_view: Callable[[ClusterView], None] | None = None
         """A further observer of each view."""
@@ -33,7 +40,7 @@ class Timeline:
     @property
     def seconds_at_zero_tolerance(self) -> float:
         """Return the time during which the weaker database had quorum, but could not tolerate a failure."""
-        return self._margin.seconds_at_zero_tolerance
+        return self._margin.seconds_at_zero_tolerance + self._omitted_seconds_at_zero
 
     @property
     def seconds_without_quorum(self) -> float:
@@ -55,6 +62,7 @@ class Timeline:
 
     def add_event(self, event: Event, kind: MarkKind = MarkKind.RUN) -> None:
         self.events.append(event)
+        self._has_fault |= kind is MarkKind.FAULT
         if kind is MarkKind.OPERATOR and self._observer.trace is not None:
             self._observer.trace.interference.append(event)
         if self._recorder is not None:
@@ -65,6 +73,7 @@ class Timeline:
         """Log the start or failure of a step, and forward the event to the recorder."""
         if self._recorder is not None:
             self._recorder.record_progress(progress)
+        self._time_omitted_rollout(progress)
         if progress.kind == "started":
             kind, text = EventKind.STEP_STARTED, f"step {progress.number}: {progress.step.title}"
         elif progress.kind == "failed":
@@ -73,12 +82,27 @@ class Timeline:
             return
         self.add_event(Event(progress.at, text, kind, step=StepReference(progress.number, progress.step.title)))
 
+    def _time_omitted_rollout(self, progress: Progress) -> None:
+        """Count the time that a rollout without fault tolerance would need for the workers that the lab omits."""
+        view = self._view
+        if view is None or view.omitted_workers is None or not isinstance(progress.step, RestartOutdated):
+            return
+        if progress.kind == "started":
+            self._rollout = RolloutTimer(progress.step, progress.at)
+        elif progress.kind == "done" and self._rollout is not None:
+            # An injected fault may end long before the whole rollout would.
+            if not self._has_fault and Forecast.from_view(view).worst_margin == 0:
+                self._omitted_seconds_at_zero += self._rollout.derive_omitted_seconds(view)
+            self._rollout = None
+
     def observe(self, view: ClusterView) -> None:
         """Record a polled view, and log leader changes."""
         if view is self._view:
             return
         self._view = view
         self._observer.look(view)
+        if self._rollout is not None:
+            self._rollout.observe(view)
         view = with_lab_reports(view)
         if self._recorder is not None:
             self._recorder.observe(view)

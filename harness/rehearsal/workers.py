@@ -15,8 +15,9 @@ from dataclasses import replace
 from math import ceil
 
 from harness.cluster import ClusterView
+from harness.cluster.omitted_workers import count_omitted_pods
+from harness.cluster.rollout_order import is_updated
 from harness.cluster.spec import ClusterSpec
-from harness.cluster.switches import SWITCH_APPS, SwitchRestarts
 from harness.cluster.view import OmittedWorkers
 from harness.procedures.plan import Plan
 from harness.procedures.steps import (
@@ -28,6 +29,7 @@ from harness.procedures.steps import (
     Step,
     UpgradeChart,
 )
+from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.rehearsal.case import Case
 
 MAX_COPIED_WORKERS = 10
@@ -112,29 +114,39 @@ def needs_all_workers(steps: Sequence[Step]) -> bool:
     return is_rolling
 
 
-def derive_restarts(measured: SwitchRestarts | None, plan: Plan | None) -> SwitchRestarts | None:
-    """Return the restarts of the whole cluster. The totals in ``measured`` already count each omitted worker."""
-    if measured is None or plan is None or measured.max_concurrent <= 1 or not measured.omitted_workers:
-        return measured
-    concurrent = measured.max_concurrent + measured.omitted_workers
-    batch_sizes = [step.at_once for step in plan.steps if isinstance(step, RestartOutdated)]
-    if not any(isinstance(step, DeletePods) and step.app in SWITCH_APPS for step in plan.steps):
-        return replace(measured, max_concurrent=min(concurrent, max([measured.max_concurrent, *batch_sizes])))
-    with_handover = measured.with_handover
-    if not batch_sizes and with_handover > measured.omitted_workers:
-        # The lab's short rollout reached the stand-in before the deletion. A real rollout would not get that far.
-        with_handover -= measured.omitted_workers
-    return replace(measured, with_handover=with_handover, max_concurrent=concurrent)
+def add_forecast(spec: ClusterSpec, plan: Plan, view: ClusterView) -> ClusterSpec:
+    """Return ``spec`` with the restarts that ``plan`` causes in the whole cluster, if it omits workers."""
+    if spec.omitted_workers is None:
+        return spec
+    return replace(spec, expected_restarts=forecast_switch_restarts(plan.steps, count_omitted_pods(view)).restarts)
 
 
-def derive_omitted_seconds(step: Step, measured: float, view: ClusterView) -> float:
-    """Return how much longer ``step`` would take with the omitted workers, if it took ``measured`` seconds without."""
-    if view.omitted_workers is None or not isinstance(step, RestartOutdated):
-        return 0.0
-    daemonset = view.workload(step.workload)
-    if daemonset is None or not daemonset.current:
-        return 0.0
-    batch_size = step.find_batch_size(view, daemonset)
-    simulated_batches = ceil(daemonset.current / batch_size)
-    all_batches = ceil((daemonset.current + len(view.omitted_workers.nodes)) / batch_size)
-    return measured / simulated_batches * (all_batches - simulated_batches)
+class RolloutTimer:
+    """The pace of one ``RestartOutdated`` step in a lab that omits workers."""
+
+    def __init__(self, step: RestartOutdated, started_at: float) -> None:
+        self._step = step
+        self._started_at = started_at
+        self._batch_ends: dict[int, float] = {}
+        """The time at which each batch was Ready, by its number."""
+
+    def observe(self, view: ClusterView) -> None:
+        if (daemonset := view.workload(self._step.workload)) is None:
+            return
+        ready = sum(pod.ready and is_updated(pod, daemonset) for pod in view.pods_of(daemonset.app))
+        if batch := ready // self._step.find_batch_size(view, daemonset):
+            self._batch_ends.setdefault(batch, view.at)
+
+    def derive_omitted_seconds(self, view: ClusterView) -> float:
+        """Return how much longer the step would take with the omitted workers. It has just ended in ``view``."""
+        daemonset = view.workload(self._step.workload)
+        if view.omitted_workers is None or daemonset is None or not daemonset.current:
+            return 0.0
+        batch_size = self._step.find_batch_size(view, daemonset)
+        simulated_batches = ceil(daemonset.current / batch_size)
+        all_batches = ceil((daemonset.current + len(view.omitted_workers.nodes)) / batch_size)
+        seconds_per_batch = (view.at - self._started_at) / simulated_batches
+        if len(self._batch_ends) > 1:  # The step's start and end have delays that do not recur with each batch.
+            first, last = min(self._batch_ends), max(self._batch_ends)
+            seconds_per_batch = (self._batch_ends[last] - self._batch_ends[first]) / (last - first)
+        return seconds_per_batch * (all_batches - simulated_batches)

@@ -11,6 +11,7 @@ import pytest
 
 from harness.cli.replay_records import find_record, save_records
 from harness.cluster import ClusterView, Versions
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import steps
@@ -33,6 +34,7 @@ ON_DELETE = build_cluster(16, versions=Versions((1, 26), "v1.11.22", "2.17"))
 """A cluster whose ovs-ovn does not roll out by itself, so that a plan deletes its pods in batches."""
 REPLACE = PlanRequest("guarded", "replace", THIRD, SPARE)
 REMOVE = PlanRequest("guarded", "remove", THIRD)
+DOCUMENTED = PlanRequest("documented", "remove", THIRD)
 SET_ADDRESSES = steps.SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", ("10.7.0.1",))
 WAIT = steps.RolloutStatus("DaemonSet", "ovs-ovn")
 
@@ -75,6 +77,35 @@ def test_lab_keeps_named_worker(case: Case) -> None:
     names = select_lab_spec(case).node_names()
     assert "worker-011" in names
     assert "worker-012" not in names
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "case",
+    [
+        Case(REPLACE, CLUSTER),
+        Case(REMOVE, replace(CLUSTER, down=(THIRD,))),
+        Case(replace(REPLACE, defer_ovs_restart=True), CLUSTER),
+        Case(replace(REPLACE, at_once=2), ON_DELETE),
+        Case(replace(REPLACE, at_once=12), ON_DELETE),
+        Case(DOCUMENTED, CLUSTER, pace=15),
+        Case(DOCUMENTED, CLUSTER, (PlannedFault.parse(f"2:before:node-loss@{SECOND}"),)),
+        Case(REPLACE, CLUSTER, (PlannedFault.parse("9:during:crash@nb-leader"),)),
+        Case(REPLACE, CLUSTER, (PlannedFault.parse("9:during:operator-dies"),)),
+    ],
+    ids=["surge", "down", "deferred", "small batch", "large batch", "delete all", "node loss", "crash", "rerun"],
+)
+def test_verdict_and_restarts_equal_those_of_whole_cluster(case: Case) -> None:
+    sampled, whole = run_both(case)
+    assert (sampled.verdict, sampled.ends, sampled.lowest) == (whole.verdict, whole.ends, whole.lowest)
+    assert sampled.switch_restarts == whole.switch_restarts
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spec", [CLUSTER, ON_DELETE], ids=["surge", "batches"])
+def test_derived_time_without_fault_tolerance_matches_whole_cluster(spec: ClusterSpec) -> None:
+    sampled, whole = run_both(Case(replace(REMOVE, at_once=2), spec))  # Two members remain during the rollout.
+    assert sampled.at_zero == pytest.approx(whole.at_zero, rel=0.1)
 
 
 @pytest.mark.slow
@@ -193,10 +224,9 @@ def test_unedited_export_runs_without_most_workers(cluster_file: str, form: str,
 
 
 def test_failed_run_on_large_cluster_can_be_replayed(tmp_path: Path) -> None:
-    request = PlanRequest("documented", "remove", THIRD)
-    run = single_run.run(Case(request, build_cluster(300), (PlannedFault.parse(f"2:before:node-loss@{SECOND}"),)))
+    run = single_run.run(Case(DOCUMENTED, build_cluster(300), (PlannedFault.parse(f"2:before:node-loss@{SECOND}"),)))
     assert run.verdict is not Verdict.DONE
-    save_records([(run, ReplayArguments(request.subject))], tmp_path)
+    save_records([(run, ReplayArguments(DOCUMENTED.subject))], tmp_path)
     record = find_record("", tmp_path)
     assert record.case.spec == run.case.spec
     assert single_run.run(record.case).digest == run.digest
