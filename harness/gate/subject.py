@@ -11,6 +11,7 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import ClusterView, Versions
+from harness.cluster.omitted_workers import list_omitted_objects
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.stubs import Stub, get_stubs, use_stubs
@@ -205,7 +206,8 @@ class Subject:
         case = self.case(variant)
         with closing(open_lab(case)) as lab:
             view = lab.view()
-            return build_plan(case.request, view, lab.files), view
+            # A runbook is parsed and linted against this view, and can name any worker.
+            return build_plan(case.request, view, lab.files), list_omitted_objects(view)
 
     def causes_refusal(self, variant: ClusterVariant) -> bool:
         """Return whether the user's Python procedure is itself the reason why its plan is refused on ``variant``.

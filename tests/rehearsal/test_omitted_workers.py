@@ -14,6 +14,7 @@ from harness.cluster import ClusterView, Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.gate.subject import built_in_subjects
 from harness.procedures import steps
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import Plan
@@ -25,6 +26,7 @@ from harness.rehearsal.durations import estimate_durations
 from harness.rehearsal.lab_setup import count_omitted_workers, open_lab, select_lab_spec
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
+from harness.runbooks.execution.exports.text import ExportedText
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.many_workers import SECOND, SPARE, THIRD, build_cluster, simulate_all_workers
@@ -221,6 +223,19 @@ def test_unedited_export_runs_without_most_workers(cluster_file: str, form: str,
     result = ovnswap("rehearse", str(export), cluster_file, "--no-faults")
     assert result.exit_code == ExitCode.OK, result.output
     assert "104 restarts with flow handover, 0 without, at most 1 at a time, derived for 97 workers" in result.stdout
+
+
+def test_edited_export_runs_with_all_workers() -> None:
+    plan, _ = plan_in_lab(Case(REPLACE, CLUSTER))
+    for exported_steps, omitted in ((plan.steps, 13), (plan.steps[1:], 0)):
+        export = ExportedText("plan.sh", "", replace(plan, exported_steps=exported_steps), (), plan, members=3)
+        assert count_omitted_workers(Case(REPLACE, CLUSTER, export=export)) == omitted
+
+
+def test_gate_lints_against_whole_cluster() -> None:
+    (subject,) = built_in_subjects("guarded:remove", (), CLUSTER, ("cluster.txt",))
+    _, view = subject.plan(subject.default_cluster)
+    assert {node.name for node in view.nodes} == set(CLUSTER.node_names())
 
 
 def test_failed_run_on_large_cluster_can_be_replayed(tmp_path: Path) -> None:
