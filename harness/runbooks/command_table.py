@@ -271,9 +271,10 @@ class UnrecognizedLine:
             return f"limit exceeded: {self.exceeded_limit}"
         return f"not understood: {self.text[:width]}"
 
-    @property
-    def fix(self) -> str:
-        return self.expected if self.exceeded_limit else f"expected {self.expected}"
+    def format_fix(self, alternative: str = "") -> str:
+        """Return the fix. ``alternative`` suggests a run, which would reach a limit of the interpreter again."""
+        fix = self.expected if self.exceeded_limit else f"expected {self.expected}"
+        return fix if self.is_interpreter_limit else fix + alternative
 
 
 @dataclass(frozen=True, slots=True)

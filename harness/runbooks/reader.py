@@ -375,7 +375,7 @@ def _no_recognized_command_error(name: str, unclear: Sequence[UnrecognizedLine])
     return BadInput(
         f"{name}:{first.line}: no command in this file is understood ({len(unclear)} found), starting with: "
         f"{first.text[:80]}",
-        todo=f"{first.fix}{suggest_sandbox(name)}",
+        todo=first.format_fix(suggest_sandbox(name)),
         kind=ReadFailure.NO_RECOGNIZED_COMMAND,
     )
 
@@ -409,7 +409,7 @@ def _unknown_purpose_error(
     if unclear:
         lines = f"{len(unclear)} other commands are" if len(unclear) > 1 else "one other command is"
         seen += f", and {lines} not understood, starting at line {unclear[0].line}: {unclear[0].text[:80]}"
-        todo = f"{unclear[0].fix}{suggest_sandbox(name)}"
+        todo = unclear[0].format_fix(suggest_sandbox(name))
         return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNRECOGNIZED_LINE)
     todo = f"see ovnswap explain supported-commands{suggest_sandbox(name)}"
     return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNKNOWN_PURPOSE)

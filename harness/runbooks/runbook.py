@@ -150,7 +150,7 @@ def build_not_understood_error(name: str, unclear: Sequence[UnrecognizedLine]) -
     first = next((line for line in unclear if line.exceeded_limit), unclear[0])
     more = f" (and {len(unclear) - 1} more)" if len(unclear) > 1 else ""
     seen = f"{name}:{first.line}: {first.describe(120)}{more}"
-    return BadInput(seen, todo=f"{first.fix}{suggest_sandbox(name)}", kind=ReadFailure.UNRECOGNIZED_LINE)
+    return BadInput(seen, todo=first.format_fix(suggest_sandbox(name)), kind=ReadFailure.UNRECOGNIZED_LINE)
 
 
 def suggest_sandbox(name: str, text: str = "") -> str:

@@ -8,7 +8,8 @@ import pytest
 
 from harness.errors import ExitCode
 from harness.runbooks import tracer
-from tests.support.cli import ovnswap
+from harness.shell.interpreter import TooLong
+from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 
 pytestmark = pytest.mark.slow
@@ -33,6 +34,15 @@ def test_headings_and_sample_output_do_not_count_as_commands(tmp_path: Path) -> 
     result = ovnswap("lint", str(path))
 
     assert result.exit_code == ExitCode.OK, result.output
+
+
+def test_refusal_of_growing_value_suggests_only_sandbox(tmp_path: Path) -> None:
+    (path := tmp_path / "grow.sh").write_text("#!/bin/bash\nkubectl ko sb backup\nv=v; while :; do v=$v$v; done\n")
+
+    error = error_of(ovnswap("lint", str(path)))
+
+    assert mentions(error.seen, "4 MiB")
+    assert error.todo == TooLong.advice
 
 
 def test_refusal_names_limit_instead_of_valid_command(tmp_path: Path) -> None:

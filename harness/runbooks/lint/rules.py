@@ -146,12 +146,13 @@ def unrecognized_line_findings(
     ``alternative`` is appended to the fix of a line that is not understood.
     """
     for line in lines:
-        text, fix = line.text[:160], line.fix
         if line.fails:
-            yield build_line_finding(WILL_FAIL, name, line.line, text, fix, line.fails)
+            yield build_line_finding(WILL_FAIL, name, line.line, line.text[:160], line.format_fix(), line.fails)
         else:
             why = "its effect is not known, so a missing step cannot be detected"
-            yield build_line_finding(NOT_UNDERSTOOD, name, line.line, line.describe(160), fix + alternative, why)
+            yield build_line_finding(
+                NOT_UNDERSTOOD, name, line.line, line.describe(160), line.format_fix(alternative), why
+            )
 
 
 def untried_line_findings(name: str, commands: Iterable[UnsimulatedCommand]) -> Iterator[LintFinding]:
