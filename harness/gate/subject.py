@@ -206,7 +206,7 @@ class Subject:
         case = self.case(variant)
         with closing(open_lab(case)) as lab:
             view = lab.view()
-            # A runbook is parsed and linted against this view, and can name any worker.
+            # A runbook is linted against this view, and can name any worker.
             return build_plan(case.request, view, lab.files), list_omitted_objects(view)
 
     def causes_refusal(self, variant: ClusterVariant) -> bool:
@@ -255,6 +255,7 @@ class Subject:
 
         Raise :class:`BadInput` if it cannot be parsed.
         """
+        view = list_omitted_objects(view)  # The view can come from the lab of another procedure.
         is_user_cluster = bool(self.cluster_files) and {member.name for member in view.nodes} == set(
             self.base.node_names()
         )
