@@ -94,6 +94,11 @@ VARIANTS = (
     Comparison("status: 5,000 workers to 10", _on_file(_STATUS, 10), _on_file(_STATUS, 5000), aim=3),
     Comparison("plan -o sh, to plan", _on_file(_PLAN, 10), _on_file(f"{_PLAN} -o sh", 10), aim=2),
     Comparison("plan -o md, to plan", _on_file(_PLAN, 10), _on_file(f"{_PLAN} -o md", 10)),
+    Comparison(
+        "lock show, to --help",
+        Run("ovnswap --help"),
+        Run("ovnswap lock show", inputs.write_cluster_file, 20, is_in_lab=True),
+    ),
     _start("gate --help", aim=2),
     _start("rehearse --help"),
     _start("init"),
