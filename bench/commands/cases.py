@@ -68,8 +68,9 @@ LARGE_INPUTS = (
     _grow_workers("collect --redact", "ovnswap collect --redact cluster.txt"),
     _grow_workers("rehearse", f"ovnswap rehearse {_CHANGE} --no-faults"),
     _grow_workers("gate", "ovnswap gate guarded:remove --from cluster.txt --runs 1 --jobs 1 --replays 0"),
-    _grow_workers("apply", f"ovnswap apply {_CHANGE} --backend sim --yes"),
     _grow_workers("guide", f"ovnswap guide {_CHANGE}"),
+    # These two commands simulate every worker, which takes too long for thousands of them.
+    _grow("apply", "workers", _on_file(f"ovnswap apply {_CHANGE} --backend sim --yes", 20)),
     _grow("lab", "workers", _on_file("ovnswap lab cluster.txt -- true", 20)),
     _grow_lab("verify"),
     _grow_lab("backup --backups backups"),
