@@ -12,15 +12,19 @@ import pickle
 import select
 import signal
 import time
+import warnings
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from threading import Thread
+from typing import NoReturn
 
 from harness.errors import WaitTimeout
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.injection import DuePredicate
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.merged_runs import Ending, KnownEndings, can_merge
 from harness.rehearsal.single_run import RehearsalRun, RunSummary
 
 ResultsByCase = dict[Case, RunSummary | WaitTimeout]
@@ -30,13 +34,19 @@ class _Over(BaseException):
     """Raised to end the shared fault-free run when all its cases have been forked, or the caller requested a stop."""
 
 
-def run(cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[], bool]) -> None:
+def run(
+    cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[], bool], known: KnownEndings | None = None
+) -> list[Ending]:
     """Run ``cases`` by forking them from shared fault-free runs, and store their summaries in ``results``.
 
     Each summary is the same as that from :func:`harness.rehearsal.single_run.run`. The caller must run the cases that
     are missing from ``results``. A case is missing if it shares its fault-free run with no other case, raised an
     exception, or had not started when ``should_stop`` returned true.
+
+    With ``known``, a run ends early if it reaches the state of an earlier one (:mod:`harness.rehearsal.merged_runs`).
+    Return the endings that were added to ``known``.
     """
+    new_endings: list[Ending] = []
     groups: dict[Case, list[Case]] = {}
     for case in cases:
         if case.planned_faults:
@@ -46,60 +56,112 @@ def run(cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[],
     try:
         for base_case, sharing in groups.items():
             if len(sharing) > 1:
+                shared = _SharedRun(base_case, sharing, results, should_stop=should_stop, known=known)
                 with suppress(_Over, WaitTimeout):
-                    _run_and_fork(base_case, sharing, results, should_stop)
+                    shared.execute()
+                new_endings += shared.new_endings
     finally:
         if gc_was_enabled:
             gc.enable()
+    return new_endings
 
 
-def _run_and_fork(
-    base_case: Case, pending: list[Case], results: ResultsByCase, should_stop: Callable[[], bool]
-) -> None:
-    """Run the fault-free case ``base_case``, and fork each case in ``pending`` at its first injection point."""
-    cpu_start, result_fd = time.process_time(), -1
+class _SharedRun:
+    """The fault-free run of ``base_case``, which forks each case in ``pending`` at its first injection point."""
 
-    def reached(is_due: DuePredicate) -> None:
-        """Fork a child process for each case whose first fault is due at this injection point.
+    def __init__(
+        self,
+        base_case: Case,
+        pending: list[Case],
+        results: ResultsByCase,
+        should_stop: Callable[[], bool],
+        known: KnownEndings | None,
+    ) -> None:
+        self._base_case = base_case
+        self._pending = pending
+        self._results = results
+        self._should_stop = should_stop
+        self._known = known
+        self.new_endings: list[Ending] = []
+        self._cpu_start = time.process_time()
+        self._result_fd: int | None = None
+        """In a child, the pipe to which it must write its result."""
+        self._state = ""
+        """In a child, the fingerprint of the state that its fault has left, or "" if it has none."""
 
-        In the child, ``result_fd`` is set to the pipe to which it must write its summary.
-        """
-        nonlocal cpu_start, result_fd
-        for case in [candidate for candidate in pending if any(map(is_due, candidate.planned_faults))]:
-            if should_stop():
+    def execute(self) -> None:
+        tape = self._base_case.tape()
+        try:
+            with closing(open_lab(self._base_case, tape=tape)) as lab:
+                self._trial = RehearsalRun(self._base_case, lab, tape, reached=self._fork_due_cases)
+                self._trial.execute()
+                if self._result_fd is not None:
+                    self._send_own_result()
+        finally:
+            if self._result_fd is not None:
+                os._exit(0)
+
+    def _fork_due_cases(self, is_due: DuePredicate) -> None:
+        """Fork a child process for each case whose first fault is due at this injection point."""
+        for case in [candidate for candidate in self._pending if any(map(is_due, candidate.planned_faults))]:
+            if self._should_stop():
                 raise _Over
-            pending.remove(case)
+            self._pending.remove(case)
             read_fd, write_fd = os.pipe()
-            shared_cpu = time.process_time() - cpu_start
-            if not (child_pid := os.fork()):
+            shared_cpu = time.process_time() - self._cpu_start
+            if not (child_pid := _fork()):
+                self._cpu_start, self._result_fd = -shared_cpu, write_fd
                 os.close(read_fd)
                 Thread(target=_exit_when_reader_closes, args=(write_fd,), daemon=True).start()
-                cpu_start, result_fd = -shared_cpu, write_fd
-                trial.switch_case(case)
+                self._trial.switch_case(case)
+                if self._known is not None and can_merge(case):
+                    self._trial.send_state_to(partial(self._end_if_state_is_known, self._known, case))
                 return
             os.close(write_fd)
             try:
-                # If the child was killed, its pickled result is incomplete and the case gets no result.
-                with open(read_fd, "rb") as reader, suppress(EOFError, pickle.UnpicklingError):
-                    results[case] = pickle.load(reader)
+                self._receive_result(case, read_fd)
             finally:
                 os.kill(child_pid, signal.SIGKILL)
                 os.waitpid(child_pid, 0)
-            cpu_start = time.process_time()
-        if not pending:
+            self._cpu_start = time.process_time()
+        if not self._pending:
             raise _Over
 
-    tape = base_case.tape()
-    try:
-        with closing(open_lab(base_case, tape=tape)) as lab:
-            trial = RehearsalRun(base_case, lab, tape, reached=reached)
-            trial.execute()
-            if result_fd >= 0:
-                with open(result_fd, "wb") as pipe:
-                    pickle.dump(trial.summary(cpu_start), pipe)
-    finally:
-        if result_fd >= 0:
-            os._exit(0)
+    def _receive_result(self, case: Case, read_fd: int) -> None:
+        # If the child was killed, its pickled result is incomplete and the case gets no result.
+        with open(read_fd, "rb") as reader, suppress(EOFError, pickle.UnpicklingError):
+            self._results[case], ending = pickle.load(reader)
+            if ending is not None and self._known is not None:
+                self._known.add(ending)
+                self.new_endings.append(ending)
+
+    def _end_if_state_is_known(self, known: KnownEndings, case: Case, state: str) -> None:
+        self._state = state
+        if (ending := known.find(case, state)) is not None:
+            self._send_and_exit(ending.summarize(case, self._trial.trace(), time.process_time() - self._cpu_start))
+
+    def _send_own_result(self) -> None:
+        summary = self._trial.summary(self._cpu_start)
+        # The report of a failure names the injection point, so each failing case runs to its end.
+        can_be_shared = self._state and not summary.has_failed
+        self._send_and_exit(summary, Ending.of(self._state, summary, self._trial.trace()) if can_be_shared else None)
+
+    def _send_and_exit(self, summary: RunSummary, ending: Ending | None = None) -> NoReturn:
+        assert self._result_fd is not None, "only a child has a result"
+        with open(self._result_fd, "wb") as pipe:
+            pickle.dump((summary, ending), pipe)
+        os._exit(0)
+
+
+def _fork() -> int:
+    """Fork without Python's warning that the child could deadlock on a lock that another thread holds.
+
+    Every worker has a second thread, and so has the progress bar. The child uses none of their locks, because it only
+    simulates and writes to its own pipe. With ``-W error``, the warning would fail the rehearsal.
+    """
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", r".*use of fork\(\) may lead to deadlocks", DeprecationWarning)
+        return os.fork()
 
 
 def _exit_when_reader_closes(pipe: int) -> None:

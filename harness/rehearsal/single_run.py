@@ -43,6 +43,7 @@ from harness.rehearsal.faults import catalogue, partial_heal
 from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, FaultContext, OperatorFault
 from harness.rehearsal.faults.initial import faulty_nodes
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
+from harness.rehearsal.faults.operator_log import compute_fingerprint
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import (
@@ -67,6 +68,7 @@ __all__ = [
     "FAILING_VERDICTS",
     "RehearsalRun",
     "RunSummary",
+    "Trace",
     "Verdict",
     "affected_nodes",
     "role_abbreviations",
@@ -205,6 +207,21 @@ class RunSummary:
         return self.verdict is Verdict.REFUSED and is_fault_free and must_complete
 
 
+@dataclass(frozen=True, slots=True)
+class Trace:
+    """The random choices, events and client writes of a run. An event is a time and a text."""
+
+    choices: list[int]
+    events: list[tuple[float, str]]
+    lab_events: list[tuple[float, str]]
+    writes: list[tuple[str, str, float, float | None]]
+
+    @property
+    def digest(self) -> str:
+        events = sorted([*self.events, *self.lab_events], key=lambda event: event[0])
+        return hashlib.sha256(json.dumps([self.choices, events, self.writes]).encode()).hexdigest()[:16]
+
+
 def run_traced(case: Case) -> tuple[RunSummary, tuple[Edit, ...]]:
     """Simulate ``case``, and return its summary and every random choice that differed from the default."""
     tape = case.tape()
@@ -288,6 +305,22 @@ class RehearsalRun:
         """Continue this run with the faults of ``case``. Call this before the first of those faults is due."""
         self._case = case
         self._injector.switch_case(case)
+
+    def send_state_to(self, receiver: Callable[[str], None]) -> None:
+        """Pass a fingerprint of the run's state to ``receiver`` before time first advances after the only fault.
+
+        Runs of the same fault with the same fingerprint continue identically. Not every run has such a moment.
+        """
+
+        def send(operator_state: tuple[object, ...]) -> None:
+            tape, trace = self._tape, self.trace()
+            # The order of the choices so far matters only if they have different values.
+            choices = len(tape.names) if tape.is_fault_free and not any(tape.taken) else (tape.names, tape.taken)
+            violations = self._oracle.observer.monitor.violations, self._injector.monitor.violations
+            state = operator_state, choices, sorted(trace.events), trace.lab_events, self._lab.fired(), violations
+            receiver(compute_fingerprint(state))
+
+        self._injector.on_first_wait = send
 
     def send_views_to(self, observer: Callable[[ClusterView], None]) -> None:
         """Pass each view that the run polls to ``observer``."""
@@ -608,7 +641,7 @@ class RehearsalRun:
             without=self._timeline.seconds_without_quorum,
             lowest=self._timeline.lowest_tolerance,
             story=self._event_log() if tell or verdict in FAILING_VERDICTS else (),
-            digest=self._compute_digest(undelayed),
+            digest=self.trace().digest,
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.violations),
             moments=self._injector.fault_contexts,
@@ -637,11 +670,15 @@ class RehearsalRun:
         is_python = is_python_procedure(self._case.request.procedure)
         return FailureExplainer(self._oracle.observer, names_step_classes=is_python)
 
-    def _compute_digest(self, history: History) -> str:
-        """Return a fingerprint of the run's random choices, events and writes."""
-        writes = [(write.database.value, write.row, write.invoked, write.acknowledged) for write in history.writes]
-        events = [(event.at, event.text) for event in self._event_log()]
-        return hashlib.sha256(json.dumps([self._tape.taken, events, writes]).encode()).hexdigest()[:16]
+    def trace(self) -> Trace:
+        """Return the trace so far. It has no writes until :meth:`execute` has finished."""
+        writes = self._history.without_backoff().writes if self._history is not None else ()
+        return Trace(
+            choices=self._tape.taken,
+            events=[(event.at, event.text) for event in self._timeline.events],
+            lab_events=[(action.at, action.event.text) for action in self._lab.list_events()],
+            writes=[(write.database.value, write.row, write.invoked, write.acknowledged) for write in writes],
+        )
 
     def _event_log(self) -> tuple[Event, ...]:
         events = [*self._timeline.events, *(action.event for action in self._lab.list_events())]

@@ -15,18 +15,19 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import BrokenExecutor, Executor, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import chain, count, islice, takewhile
+from itertools import count, islice, takewhile
 from multiprocessing import Pipe, parent_process, resource_tracker
 from multiprocessing.connection import Connection
 from multiprocessing.context import SpawnProcess
 from threading import Thread, current_thread, local, main_thread
 from types import FrameType
-from typing import Any, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import harness
 from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case
+from harness.rehearsal.merged_runs import Ending, KnownEndings
 from harness.rehearsal.single_run import RunSummary
 from harness.util import extras
 from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
@@ -35,7 +36,7 @@ B = TypeVar("B")
 StopPredicate = Callable[[], bool]
 """A callback that is polled during the work and returns whether to stop."""
 
-GROUP_SIZE = 24
+GROUP_SIZE = 48
 """The maximum number of cases per batch, which is about four seconds of work.
 
 The part of a run before its first fault is simulated only once for all similar cases in a batch.
@@ -103,9 +104,10 @@ def run(
         if jobs == 1 and executor is None
         else partial(_run_batch, backend)
     )
+    known = KnownEndings()
     batches = campaign(
         work,
-        groups,
+        (_Batch(group, known.select(group)) for group in groups),
         jobs,
         should_stop,
         max_pending=2,
@@ -113,8 +115,10 @@ def run(
         executor=executor,
         worker_errors=worker_errors,
     )
-    for result in chain.from_iterable(results or () for _, results in batches):
-        if isinstance(result, RunSummary):
+    for result in (result for _, results in batches for result in results or ()):
+        if isinstance(result, Ending):
+            known.add(result)
+        elif isinstance(result, RunSummary):
             yield result
         elif worker_errors is None:
             raise result
@@ -122,22 +126,33 @@ def run(
             worker_errors.append(f"the lab failed to start: {result}")
 
 
+class _Batch(NamedTuple):
+    """The cases for one worker, and the results of earlier runs that they may be able to reuse."""
+
+    cases: tuple[Case, ...]
+    known: KnownEndings
+
+
 def _run_batch(
-    backend: str, cases: tuple[Case, ...], should_stop: StopPredicate = is_cancelled
-) -> list[RunSummary | WaitTimeout]:
-    """Run a batch and return the results that were complete before an interrupt or a stop request."""
+    backend: str, batch: _Batch, should_stop: StopPredicate = is_cancelled
+) -> list[RunSummary | WaitTimeout | Ending]:
+    """Run a batch and return the results that were complete before an interrupt or a stop request.
+
+    The list also has the new endings, which later batches can reuse.
+    """
+    cases, new_endings = batch.cases, list[Ending]()
     results: dict[Case, RunSummary | WaitTimeout] = {}
     with suppress(Halted):
         # Share work between cases by forking only in the main thread, because a child does not inherit other threads.
         if backend == "sim" and current_thread() is main_thread():
-            forked_runs.run(cases, results, should_stop)
+            new_endings = forked_runs.run(cases, results, should_stop, batch.known)
         for case in cases:
             if case not in results and not should_stop():
                 try:
                     results[case] = single_run.run(case, backend)
                 except WaitTimeout as error:
                     results[case] = error
-    return [results[case] for case in cases if case in results]
+    return [*new_endings, *(results[case] for case in cases if case in results)]
 
 
 def campaign[A, B](

@@ -137,7 +137,7 @@ def test_lab_startup_timeout_counts_as_lost_run(monkeypatch: pytest.MonkeyPatch)
         return real(case)
 
     monkeypatch.setattr(single_run, "run", run)
-    monkeypatch.setattr(forked_runs, "run", lambda *_: None)
+    monkeypatch.setattr(forked_runs, "run", lambda *_: [])
     good = 2
     result = rehearse(removal_plan(), jobs=1, **SMALL_REHEARSAL)
     assert str(WaitTimeout("a leader", 30.0)) in result.stopped

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import NoReturn, TypeVar
+from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
@@ -38,6 +38,7 @@ from harness.rehearsal.faults.catalogue import (
     fault_context,
     resolve_role,
 )
+from harness.rehearsal.faults.operator_log import OperatorLog
 from harness.rehearsal.faults.second_operator import SecondOperator
 from harness.rehearsal.step_contracts import StepContracts
 from harness.rehearsal.timeline import Timeline
@@ -81,6 +82,7 @@ class InjectedFault:
     def __init__(self, lab: LabExecutor, planned_fault: PlannedFault, moment: FaultContext) -> None:
         self.planned = planned_fault
         self.context = moment
+        self.at = lab.now()
         self.changed = False
         self._lab = lab
         fault = catalogue.get_fault(planned_fault.fault_name)
@@ -120,6 +122,20 @@ class InjectedFault:
         return self.changed or any(self._lab.count_fault_effects(fault) > before for fault, before in self._latent)
 
 
+def _require_supported_faults(lab: LabExecutor, case: Case) -> None:
+    for planned in case.planned_faults:
+        missing = sorted(kind.value for kind in catalogue.get_fault(planned.fault_name).kinds - lab.faults)
+        if missing:
+            todo = "choose another fault, or use --backend sim"
+            raise BadInput(f"{lab.name} cannot inject {', '.join(missing)} on this machine", todo=todo)
+
+
+def _inject_setup_faults(lab: LabExecutor, view: ClusterView) -> None:
+    for kind in dict.fromkeys(fault.setup_fault for fault in catalogue.FAULTS.values()):
+        if kind is not None and kind in lab.faults:
+            lab.inject(Fault(kind, tuple(node.name for node in view.nodes)))
+
+
 class FaultInjector(ExecutorWrapper):
     """An executor wrapper that injects the faults of ``case`` into ``lab``.
 
@@ -138,7 +154,11 @@ class FaultInjector(ExecutorWrapper):
         case: Case,
         reached: Callable[[DuePredicate], None] | None = None,
     ) -> None:
-        super().__init__(lab)
+        # Only a run that others are forked from needs the log, because only forked runs are merged.
+        self._log = OperatorLog(lab) if reached is not None else None
+        super().__init__(cast(LabExecutor, self._log or lab))
+        self.on_first_wait: Callable[[tuple[object, ...]], None] | None = None
+        """A receiver of the operator's state at the first wait after the fault, if no time has passed until then."""
         self._lab = lab
         self._observer = observer
         self._context = observer.monitor.context
@@ -166,6 +186,8 @@ class FaultInjector(ExecutorWrapper):
         """The active lost-lock, slow-response and clock faults, each with its start time."""
         self._rollout_resumed = False
         self._view_before_step: ClusterView | None = None
+        self._first_view_of_step: ClusterView | None = None
+        """The first view that the current step gets. Unlike the view before the step, it follows the step's fault."""
         self._view_before_previous_step: ClusterView | None = None
         self._awaiting_election: list[PlannedFault] = []
         self._awaiting_role: list[PlannedFault] = []
@@ -181,14 +203,8 @@ class FaultInjector(ExecutorWrapper):
         self._broken_nodes: dict[str, None] = {}
         self._healed = False
         self._faults_end_at = 0.0
-        for planned in case.planned_faults:
-            missing = sorted(kind.value for kind in catalogue.get_fault(planned.fault_name).kinds - lab.faults)
-            if missing:
-                todo = "choose another fault, or use --backend sim"
-                raise BadInput(f"{lab.name} cannot inject {', '.join(missing)} on this machine", todo=todo)
-        for kind in dict.fromkeys(fault.setup_fault for fault in catalogue.FAULTS.values()):
-            if kind is not None and kind in lab.faults:
-                lab.inject(Fault(kind, tuple(node.name for node in self._automation.view.nodes)))
+        _require_supported_faults(lab, case)
+        _inject_setup_faults(lab, self._automation.view)
 
     @property
     def effects(self) -> list[bool]:
@@ -203,6 +219,8 @@ class FaultInjector(ExecutorWrapper):
     def watch(self, progress: Progress) -> None:
         """Record a progress event of the runner and inject the faults that are due."""
         self._timeline.log_progress(progress)
+        if self._log is not None:
+            self._log.record(progress.kind, progress.number, progress.text)
         for injected in self._injected:
             injected.update_context()
         self._command = progress.step if isinstance(progress.step, RunCommand) and progress.kind == "started" else None
@@ -215,6 +233,10 @@ class FaultInjector(ExecutorWrapper):
             if self._injected and self._is_fault_free and not any(injected.had_effect() for injected in self._injected):
                 self._end_without_effect()
             self._expect_election(getattr(progress.step, "database", None))
+            if self._log is not None:
+                self._first_view_of_step = self._lab.view()
+                if progress.number == 1:  # The runner and the properties compare later views with the first one.
+                    self._log.record(self._first_view_of_step)
         elif progress.kind in ("done", "skipped"):
             if progress.kind == "done":
                 self.monitor.check_completion(self._lab.view())
@@ -229,6 +251,7 @@ class FaultInjector(ExecutorWrapper):
         """Prepare for the operator's retry: end the faults that affect the operator, and discard all pending faults."""
         if self._on_injection_point is not None:
             self._on_injection_point(lambda _fault: True)
+        self._close_log()
         self._dead = False
         self._methods_losing_response = ()
         self._failing_call = None
@@ -302,7 +325,10 @@ class FaultInjector(ExecutorWrapper):
             self._failing_call.changed, self._failing_call = True, None
             raise Inconclusive("the request failed", why="the change may or may not have taken effect")
         self.monitor.sent.append(str(action))
-        result = action.apply_to(self._lab)
+        if self._log is not None:
+            self._log.record_state_before(action)
+            self._log.record(self._lost_response_fault is not None and self._lost_response_fault.changed)
+        result = action.apply_to(self.inner)
         first, self._changed = not self._changed, True
         if first:
             self._inject_due_faults(Position.DURING)
@@ -352,7 +378,9 @@ class FaultInjector(ExecutorWrapper):
             self._inject_awaiting_role()
             self._run_other_actors()
             self._timeline.observe(self._lab.view())
-            return condition()
+            if not (result := condition()):
+                self._report_first_wait(reason, timeout)
+            return result
 
         if self._is_awaiting_tolerance:
             return self._watch.wait(poll, timeout, reason, self._inject_at_tolerance)
@@ -367,10 +395,23 @@ class FaultInjector(ExecutorWrapper):
         self._sleep(seconds)
 
     def _sleep(self, seconds: float) -> None:
+        self._report_first_wait("sleep", seconds)
         if self._is_awaiting_tolerance:
             self._watch.sleep(seconds, self._inject_at_tolerance)
         else:
             self._lab.sleep(seconds)
+
+    def _report_first_wait(self, reason: str, seconds: float) -> None:
+        """Call :attr:`on_first_wait` if the fault was injected at this instant, and time is about to advance."""
+        if (log := self._log) is None or not log.has_fault:
+            return
+        self._close_log()
+        if self.on_first_wait is not None and self._injected[0].at == self._lab.now():
+            log.record(reason, seconds, self._first_view_of_step, self._lab.view())
+            self.on_first_wait((*log.entries, self.fault_contexts, self.effects))
+
+    def _close_log(self) -> None:
+        self._log, self.inner = None, self._lab
 
     def _run_other_actors(self) -> None:
         """Let concurrent operators and automation act."""
@@ -454,6 +495,8 @@ class FaultInjector(ExecutorWrapper):
         context = add_departure(context, view, node, departing=self._context.leaves, outages=self._context.outages)
         injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
         self._injected.append(injected)
+        if self._log is not None:
+            self._log.has_fault = True
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.operator_fault is None:
             self._inject_node_fault(fault, injected, node)
