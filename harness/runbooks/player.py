@@ -144,6 +144,8 @@ class RunbookInterpreter(OperatorShell):
 
         If ``lenient`` is set, scripts may also have placeholders, and unsupported read-only commands are skipped.
         """
+        self.paused_seconds = 0.0
+        """The total of the operator's pauses so far."""
         self.ignored_exit_line = 0
         """The line of the first failing ``exit`` that was ignored in lenient mode, or 0.
 
@@ -196,6 +198,7 @@ class RunbookInterpreter(OperatorShell):
         if part.prose.strip():
             self._is_check_requested = CHECK_ALL_MEMBERS.search(part.prose) is not None
         if self.page:
+            self.paused_seconds += self.pace
             await self.clock.sleep(self.pace)
             self.locations[0] = part.host or part.mentioned_hosts, False
             self.locations[1:] = [location for location in self.locations[1:] if location[1] or not part.host]

@@ -14,6 +14,7 @@ from harness.operations.custom.local_commands import MAX_SHOWN_OUTPUT_BYTES
 from harness.pasted.kube_objects import MAX_YAML_SIZE
 from harness.runbooks import player, tracer
 from harness.runbooks.execution.sandbox_lab import MAX_WALL_CLOCK_SECONDS
+from harness.runbooks.execution.supervisor import MAX_SCRIPT_SECONDS
 from harness.runbooks.formats import source_file
 from harness.shell import expansion, expressions, filesystem, interpreter
 from harness.util import limits, yaml_loader
@@ -70,6 +71,7 @@ def test_table_matches_constants() -> None:
     expected = {name: limits.format_size(size) for name, size in SIZES.items()}
     expected |= {name: f"{count:,}" for name, count in COUNTS.items()}
     expected["Real time of one run in the sandbox"] = f"{MAX_WALL_CLOCK_SECONDS:g} s"
+    expected["Simulated time of one run"] = f"{MAX_SCRIPT_SECONDS:,.0f} s"
 
     assert dict(re.findall(r"(?m)^\| ([^|]+) \| (\d[^|]*) \|", page)) == expected
 

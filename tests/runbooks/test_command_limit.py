@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.errors import ExitCode
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, ExitCode
 from harness.runbooks import tracer
+from harness.runbooks.execution.script_run import run_script
 from harness.shell.interpreter import TooLong
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
@@ -53,3 +55,16 @@ def test_refusal_names_limit_instead_of_valid_command(tmp_path: Path) -> None:
     assert result.exit_code == ExitCode.USAGE
     assert mentions(result.output, "17 commands")
     assert "not understood" not in result.output
+
+
+def test_run_names_time_limit_if_pauses_use_it_up(tmp_path: Path) -> None:
+    (path := tmp_path / "slow.md").write_text(f"# Restart\n\n{BACKUP * 9}{RESTART}")
+
+    with pytest.raises(BadInput, match="limit of 3,600 simulated seconds"):
+        run_script(path, ClusterSpec(), pace=500)
+
+
+def test_run_fails_if_one_command_uses_up_time_limit(tmp_path: Path) -> None:
+    (path := tmp_path / "hang.md").write_text(f"# Restart\n\n{RESTART}\n```bash\nwhile true; do sleep 900; done\n```\n")
+
+    assert mentions(run_script(path, ClusterSpec()).failures[0], "does not finish")

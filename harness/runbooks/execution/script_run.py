@@ -26,7 +26,7 @@ from harness.runbooks.execution.sandbox_lab import (
     run_in_sandbox,
     sandbox_unavailable_reason,
 )
-from harness.runbooks.execution.supervisor import RunSupervisor, format_unsupported_command
+from harness.runbooks.execution.supervisor import MAX_SCRIPT_SECONDS, RunSupervisor, format_unsupported_command
 from harness.runbooks.formats.source_file import rewrite_script_paths
 from harness.runbooks.player import READING_SECONDS, RunbookInterpreter
 from harness.runbooks.stub_rules import suggest_stubs
@@ -120,7 +120,7 @@ def run_script(
                     f"{path}:{player.line}: {long}", why="the limit of the built-in shell", todo=long.advice
                 ) from None
             except Over, Endless:
-                pass
+                _reject_long_runbook(path, player, has_faults=bool(planned_faults))
             except Unknown as unknown:
                 why = f"line {player.line}: {format_unsupported_command(str(unknown))}"
                 player.containers.record_unsupported(str(unknown), player.line)
@@ -182,6 +182,18 @@ def run_script(
             )
         )
         return replace(result, execution_method="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
+
+
+def _reject_long_runbook(path: Path, player: RunbookInterpreter, *, has_faults: bool) -> None:
+    """Raise :class:`BadInput` if a run timed out mostly because of the operator's pauses, and not because it hangs."""
+    if has_faults:  # The fault may have caused the delay, so the timeout is a result of the run.
+        return
+    if player.cluster.now() >= MAX_SCRIPT_SECONDS and player.paused_seconds > MAX_SCRIPT_SECONDS / 2:
+        raise BadInput(
+            f"{path} does not finish within the limit of {MAX_SCRIPT_SECONDS:,.0f} simulated seconds",
+            why=f"the simulated operator pauses for {player.pace:g} s before each command",
+            todo="move each procedure to a file of its own, or remove commands that it does not need",
+        )
 
 
 def _add_failed_command(result: ScriptRun, player: RunbookInterpreter, program: PreparedProgram) -> ScriptRun:
