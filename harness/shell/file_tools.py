@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import hashlib
 import posixpath
 import re
@@ -13,6 +12,7 @@ from fnmatch import fnmatchcase
 from functools import partial
 from itertools import count
 
+from harness.shell.compression import GZIP
 from harness.shell.errors import Unknown
 from harness.shell.filesystem import NoFile, as_bytes, as_prefix
 from harness.shell.interpreter import ProgramCall
@@ -20,9 +20,6 @@ from harness.shell.options import parse_options
 
 DISK_SIZE_KIB = 100 << 20
 """The disk size of each node, in KiB."""
-
-GZIP_MAGIC = b"\x1f\x8b"
-"""The magic number of a gzip file."""
 
 _MKTEMP_TEMPLATE = re.compile(r"(?P<prefix>.*?)(?P<random>X{3,})(?P<suffix>[^X/]*)")
 
@@ -282,25 +279,29 @@ async def gzip_(call: ProgramCall) -> int:
     if paths and "c" not in options:
         raise Unknown("gzip without -c: not supported by the lab")
     content = await read_input(call, paths)
-    if "d" not in options:
-        content = gzip.compress(content, mtime=0)
-    elif content[:2] == GZIP_MAGIC:
-        content = gzip.decompress(content)
-    else:
-        return call.fail(f"{paths[0] if paths else 'stdin'}: not in gzip format")
-    call.streams.out(content)
+    result = (
+        _decompress_gzip(call, content, paths[0] if paths else "stdin") if "d" in options else GZIP.compress(content)
+    )
+    if result is None:
+        return 1
+    call.streams.out(result)
     return 0
 
 
 async def _test_gzip_file(call: ProgramCall, path: str) -> int:
-    content = await read_input(call, [path])
-    if content[:2] != GZIP_MAGIC:
-        return call.fail(f"{path}: not in gzip format")
+    return int(_decompress_gzip(call, await read_input(call, [path]), path) is None)
+
+
+def _decompress_gzip(call: ProgramCall, content: bytes, name: str) -> bytes | None:
+    """Return the original data of the file ``name``, or print an error and return None."""
+    if not content.startswith(GZIP.magic):
+        call.fail(f"{name}: not in gzip format")
+        return None
     try:
-        gzip.decompress(content)
+        return GZIP.decompress(content)
     except OSError, EOFError, zlib.error:
-        return call.fail(f"{path}: invalid compressed data")
-    return 0
+        call.fail(f"{name}: invalid compressed data")
+        return None
 
 
 async def gunzip(call: ProgramCall) -> int:
@@ -311,9 +312,11 @@ async def gunzip(call: ProgramCall) -> int:
         return await gzip_(replace(call, words=["-t" if "t" in options else "-dc", "--", *paths]))
     for path in paths:
         content = await read_input(call, [path])
-        if content[:2] != GZIP_MAGIC or not path.endswith(".gz"):
+        if not path.endswith(".gz"):
             return call.fail(f"{path}: not in gzip format")
-        files.write(path.removesuffix(".gz"), gzip.decompress(content))
+        if (original := _decompress_gzip(call, content, path)) is None:
+            return 1
+        files.write(path.removesuffix(".gz"), original)
         if "k" not in options:
             files.remove(path)
     return 0

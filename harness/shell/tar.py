@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import bz2
-import gzip
 import io
 import lzma
 import posixpath
 import re
 import tarfile
 import zlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from functools import partial
 from typing import NamedTuple
 
+from harness.shell.compression import COMPRESSIONS
 from harness.shell.errors import Unknown
 from harness.shell.filesystem import FILE_NOT_FOUND_MESSAGE, NoFile, as_bytes
 from harness.shell.interpreter import ProgramCall
@@ -43,20 +41,6 @@ _METADATA_OPTIONS = frozenset(
 )
 """Options that have no effect, because the lab's files have no owners, attributes or holes."""
 _OPTIONS = frozenset({*_LONG_NAMES.values(), *_VALUED_OPTIONS, *_METADATA_OPTIONS, "remove-files"})
-
-
-class _Compression(NamedTuple):
-    magic: bytes
-    suffixes: tuple[str, ...]
-    compress: Callable[[bytes], bytes]
-    decompress: Callable[[bytes], bytes]
-
-
-_COMPRESSIONS = {
-    "gzip": _Compression(b"\x1f\x8b", (".gz", ".tgz"), partial(gzip.compress, mtime=0), gzip.decompress),
-    "bzip2": _Compression(b"BZh", (".bz2", ".tbz", ".tbz2"), bz2.compress, bz2.decompress),
-    "xz": _Compression(b"\xfd7zXZ", (".xz", ".txz"), partial(lzma.compress, preset=0), lzma.decompress),
-}
 
 
 class _UnsupportedTar(Unknown):
@@ -87,7 +71,7 @@ async def tar(call: ProgramCall) -> int:
     """Implement ``tar -c``, ``tar -t`` and ``tar -x``."""
     arguments = _parse_arguments(call)
     options = arguments.options.keys()
-    if len(options & {"create", "list", "extract"}) != 1 or len(options & _COMPRESSIONS.keys()) > 1:
+    if len(options & {"create", "list", "extract"}) != 1 or len(options & COMPRESSIONS.keys()) > 1:
         raise reject_tar(call)
     # GNU tar ignores an option that follows the last file name, and reports that as an error.
     if arguments.operands and arguments.operands[-1][1:] != (arguments.directory, arguments.excluded):
@@ -220,7 +204,7 @@ def _add_entry(call: ProgramCall, archive: tarfile.TarFile, name: str, path: str
 
 
 def _compress(content: bytes, options: Mapping[str, str], archive: str) -> bytes:
-    for name, compression in _COMPRESSIONS.items():
+    for name, compression in COMPRESSIONS.items():
         if name in options or ("auto-compress" in options and archive.endswith(compression.suffixes)):
             return compression.compress(content)
     return content
@@ -263,10 +247,10 @@ def _is_below(name: str, top: str) -> bool:
 
 def _decompress(content: bytes, arguments: _Arguments) -> bytes:
     """Apply the compression option. Without one, GNU tar detects the format of a file, but not that of a pipe."""
-    for name, compression in _COMPRESSIONS.items():
+    for name, compression in COMPRESSIONS.items():
         if name in arguments.options:
             return compression.decompress(content)
-    for compression in _COMPRESSIONS.values():
+    for compression in COMPRESSIONS.values():
         if arguments.archive != "-" and content.startswith(compression.magic):
             return compression.decompress(content)
     return content
