@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
+from fake_kube.daemonset import DaemonSetController
 from tests.support.fake_kube.cluster import LABEL, MASTERS, DefaultChoices, Lab
 
 WAITING = 'Waiting for daemon set "ovs-ovn" rollout to finish: '
@@ -187,3 +190,15 @@ def test_dead_node_blocks_rollout_after_one_more_node_in_some_releases(minor: in
     start_rollout(lab)
     lab.clock.run(200)
     assert len(updated_nodes(lab)) == updated
+
+
+def test_sync_groups_pods_once_if_it_changes_none() -> None:
+    lab = create_ovs_lab()
+    group_pods = DaemonSetController._group_pods
+    with mock.patch.object(DaemonSetController, "_group_pods", autospec=True, side_effect=group_pods) as spy:
+        lab.cluster.add_node("D", "10.0.0.9", {})
+        lab.clock.run(60)
+        spy.reset_mock()
+        lab.cluster.label_node("D", "rack", "7")
+        lab.clock.run(1)
+    assert spy.call_count == 1
