@@ -33,7 +33,7 @@ from harness.runbooks import reader
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
 from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.execution.worker_use import may_depend_on_workers
-from harness.runbooks.formats.source_file import decode, interpreter_command, read_bytes
+from harness.runbooks.formats.source_file import decode, interpreter_command, read_bytes, require_unix_line_endings
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.player import READING_SECONDS
 from harness.runbooks.runbook import RunbookProblem
@@ -108,6 +108,7 @@ class Script:
         """Return the script in ``path``, or only its procedure for ``verb``. With a ``node``, it can be retargeted."""
         data = read_bytes(path)
         if node:
+            require_unix_line_endings(data, str(path))
             return cls.from_procedure(path, data, verb)
         part = reader.extract_procedure(data, str(path), verb) if verb else b""
         return cls(path, arguments, part, SANDBOX if uses_sandbox else "")

@@ -165,3 +165,30 @@ def test_program_gets_undecodable_data_file_unchanged_but_no_such_script() -> No
     with pytest.raises(UndecodableFile, match=r"lib\.sh:1: "):
         PreparedProgram.from_file(path, ClusterSpec())
     assert FileReaders(["run.sh"]).find("lib.sh") == ["run.sh"]
+
+
+@pytest.mark.parametrize("command", ["gate", "gate --as-is", f"rehearse --as-is --node {OLD_NODE}"])
+@pytest.mark.parametrize("line_end", ["\r\n", "\r"])
+def test_command_rejects_script_with_carriage_returns(command: str, line_end: str) -> None:
+    save("run.sh", f"#!/bin/bash{line_end}{RESTART}{line_end}".encode())
+    error = error_of(ovnswap(*command.split(), "run.sh", "--runs", "1", "--jobs", "1"), UndecodableFile)
+    assert re.match(r"run.sh:1: .*carriage return", error.seen)
+
+
+@pytest.mark.parametrize("name", ["run.sh", "page.md"])
+def test_lint_names_cause_if_lines_end_only_with_carriage_return(name: str) -> None:
+    save(name, f"# Restart\r{RESTART}\r".encode())
+    assert "carriage return" in error_of(ovnswap("lint", name), UndecodableFile).seen
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("page.md", f"# Restart\r\n1. {RESTART}\r\n"),
+        ("run.py", "print(1)\r\n"),
+        ("run.sh", f"printf 'wait\r'\n{RESTART}\n"),
+    ],
+)
+def test_line_ending_check_accepts_carriage_returns_that_do_no_harm(name: str, text: str) -> None:
+    source_file.require_unix_line_endings(text.encode(), name)
+    assert source_file.decode(text.encode(), name) == text.replace("\r\n", "\n")

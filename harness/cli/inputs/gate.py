@@ -58,7 +58,13 @@ lazy from harness.rehearsal.single_run import RunSummary
 lazy from harness.rehearsal.worker_pool import connect_workers
 lazy from harness.report.rehearsal.brief import format_first_failure
 lazy from harness.runbooks.formats.exported_plans import is_export
-lazy from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
+lazy from harness.runbooks.formats.source_file import (
+    NotARunbook,
+    is_program,
+    is_saved_plan,
+    read_file_start,
+    require_unix_line_endings,
+)
 lazy from harness.runbooks.runbook import ReadFailure
 lazy from harness.runbooks.stated_nodes import SizeMismatch
 lazy from harness.runbooks.unreached import UnreachedChanges
@@ -372,6 +378,8 @@ def load_job(name: str, resolver: OptionResolver) -> GateJob:
     stubs = load_stubs(options.stub, [name])
     with use_stubs(stubs):
         gated = _load_input(name, options)
+        if Path(name).is_file():  # The base is exempt, so that a pull request can fix its line endings.
+            require_unix_line_endings(read_file_start(name), name)
         gated.check_size(options.members)
     baseline = None if options.against is None else _load_baseline(options.against, options)
     return GateJob(name, gated, options, stubs, baseline)

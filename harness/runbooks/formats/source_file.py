@@ -103,6 +103,7 @@ def decode(data: bytes, name: str) -> str:
     """
     limits.RUNBOOK.check(name, len(data))
     text = decode_text(data, name).replace("\r\n", "\n")
+    _reject_carriage_return_separators(text, name)
     if not text.strip():
         raise NotARunbook(
             f"{name} is not a runbook: it is empty", todo="pass a document or script that contains commands"
@@ -119,6 +120,34 @@ def decode(data: bytes, name: str) -> str:
         if len(line.encode()) > MAX_LINE_BYTES:
             raise BadInput(f"{name}:{number}: the line is longer than {MAX_LINE_BYTES} bytes", todo="split the line")
     return text if is_shell(text, name) else remove_cluster_check(text)
+
+
+def _reject_carriage_return_separators(text: str, name: str) -> None:
+    """Raise :class:`UndecodableFile` if only carriage returns separate the lines, so that all of them read as one."""
+    if "\r" in text.strip() and "\n" not in text.strip():
+        raise UndecodableFile(
+            f"{name}:1: the lines end with a carriage return instead of a line feed",
+            why="bash reads the whole file as one line",
+            todo="save the file with Unix line endings",
+        )
+
+
+def require_unix_line_endings(data: bytes, name: str) -> None:
+    """Raise :class:`UndecodableFile` for a shell script with other line endings. Documents may have CRLF.
+
+    :func:`decode` converts CRLF, so a run of its result would test another script than the one that bash runs.
+    """
+    text = preview_text(data)
+    if not is_shell(text, name) or interpreter_command(Path(name), text)[:1] not in (["bash"], ["sh"]):
+        return
+    _reject_carriage_return_separators(text, name)
+    for number, line in enumerate(text.split("\n"), 1):
+        if line.endswith("\r"):
+            raise UndecodableFile(
+                f"{name}:{number}: the line ends with a carriage return",
+                why="bash treats it as part of the last word",
+                todo="save the file with Unix line endings",
+            )
 
 
 def find_encoding_problem(data: bytes, text: str, name: str) -> tuple[int, str] | None:
