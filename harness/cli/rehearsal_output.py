@@ -54,8 +54,8 @@ lazy from harness.report.rehearsal.page import rehearsal_page
 lazy from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
 lazy from harness.report.rehearsal.text import (
     describe_fault_plans,
-    estimate_lines,
     find_worst_failure,
+    scope_lines,
     step_lines,
 )
 lazy from harness.util.output_files import write_atomically
@@ -112,7 +112,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     baseline = record_baseline(request.case, origin.view)
     with stop_on_signals() as stop:
         with worker_pool.connect_workers(options.dask) if options.dask else nullcontext() as pool:
-            for line in estimate_lines(replace(request, pool=pool), cases):
+            for line in scope_lines(replace(request, pool=pool), cases):
                 print_message(line)
             rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
         _save_failures(rehearsal, options.report)

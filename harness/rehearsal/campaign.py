@@ -29,7 +29,6 @@ from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.determinism import Confirmations, DeterminismCheck
-from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
 from harness.rehearsal.exposure import Exposure, measure_exposure
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
@@ -44,7 +43,6 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, Stall, fault_step_combinations
 from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
-from harness.util.durations import format_rough_duration
 from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.timeout import describe_timeout
 
@@ -63,12 +61,8 @@ Once the limit is reached, further failures count against the procedure without 
 """
 MIN_CONTROL_SECONDS = 2.0
 """The seconds allowed after a timeout for the control runs that are still outstanding."""
-MAX_TIMED_RUNS = 3
-"""The maximum number of runs that are timed to estimate the duration of a rehearsal."""
-RUNS_PER_TIMED_RUN = 100
-"""One run is timed for every this many planned runs, so that the estimate stays cheap in a small rehearsal."""
-MAX_ALL_PAIRS_SECONDS = 3600.0
-"""The longest estimated duration, in seconds, for which all fault pairs are run without a run or time limit."""
+MAX_PAIRS_PER_WORKER = 36_000
+"""The most fault pairs for each worker that are all run without a run or time limit. They take at least an hour."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,7 +271,6 @@ class RehearsalCases:
     injection_point_count: int
     fault_names: tuple[str, ...]
     mutating_steps: Mapping[int, str]
-    estimate: Estimate = field(default=Estimate(0.0, 1))
     exposure: Exposure | None = None
     switch_restarts: SwitchRestarts | None = None
     fault_free_stall: float = 0.0
@@ -496,10 +489,8 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     """
     if request.backend != "sim":
         request = replace(request, faults=supported_faults(request, listener))
-    started = time.process_time()
     points = single_faults.find_injection_points(request.case)
     cases = RehearsalCases.build(request, points)
-    cases = replace(cases, estimate=_estimate(request, cases, time.process_time() - started))
     cases = replace(cases, exposure=measure_exposure(request.case))
     fault_free = single_run.run(request.case)
     cases = replace(
@@ -593,30 +584,17 @@ def _shrink_failure(failure: FailureGroup, controls: Controls, stop: StopFlag) -
     failure.shortest_run = shrink.shrink(failure.shortest_run, still_counts, MAX_SHRINK_RUNS, stop).summary
 
 
-def _estimate(request: RehearsalRequest, cases: RehearsalCases, survey_seconds: float) -> Estimate:
-    """Estimate how long one run takes and how many can run in parallel.
-
-    ``survey_seconds`` is the CPU time of the fault-free run that found the injection points.
-    """
-    if request.backend != "sim":
-        return estimate_real(list(islice(cases.cases, 1)), request.workers)
-    timed = min(MAX_TIMED_RUNS, cases.select(request).total // RUNS_PER_TIMED_RUN)
-    estimate = estimate_simulated(list(islice(cases.cases, timed)), request.workers)
-    return estimate if timed else replace(estimate, seconds_per_run=survey_seconds)
-
-
 def _check_limit(request: RehearsalRequest, cases: RehearsalCases) -> None:
     """Raise :class:`BadInput` if testing every pair of faults would take too long and the user has set no limit."""
-    seconds = cases.estimate.seconds(cases.total)
-    if request.budget is None and request.runs is None and seconds > MAX_ALL_PAIRS_SECONDS:
-        why = f"{cases.estimate.seconds_per_run:.1f} s per run, {cases.estimate.parallel} in parallel"
+    limit = MAX_PAIRS_PER_WORKER * request.workers
+    if request.budget is None and request.runs is None and cases.total > limit:
         todo = (
             "run a sample with --runs N, or a covering array with --pairs covering "
             "(in Python: runs=N, pairs='covering')"
         )
         raise BadInput(
-            f"running all {cases.total} fault pairs would take about {format_rough_duration(seconds)}",
-            why=why,
+            f"running all {cases.total} fault pairs would take too long",
+            why=f"the limit is {MAX_PAIRS_PER_WORKER:,} for each parallel job",
             todo=todo,
         )
 

@@ -51,7 +51,6 @@ def workers(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FakeWor
     monkeypatch.setattr(worker_pool, "run", workers.run)
     monkeypatch.setattr(campaign, "_check_determinism", lambda *_: determinism.DeterminismCheck())
     monkeypatch.setattr(campaign, "_compare_with_idle_cluster", lambda *_: None)
-    monkeypatch.setattr(campaign, "MAX_TIMED_RUNS", 0)
     with use_default_faults(("crash", "operator-dies")):
         yield workers
 

@@ -189,7 +189,7 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
     )
     assert child.stderr is not None
     for line in child.stderr:
-        if re.match(r"[1-9]\S*/\S+ runs, ", line):  # The estimate before the first run also counts runs.
+        if re.match(r"[1-9]\S*/\S+ runs, ", line):  # The lines before the first run also count runs.
             break
     os.killpg(child.pid, signal.SIGINT)  # Signal the whole process group, as a terminal does.
     out, err = child.communicate(timeout=120)

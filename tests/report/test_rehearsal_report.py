@@ -1,4 +1,4 @@
-"""A rehearsal states its cost before it starts, and its report shows the plan even if it stops early."""
+"""A rehearsal states its size before it starts, and its report shows the plan even if it stops early."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import campaign, single_run
 from harness.rehearsal.case import Case
-from harness.rehearsal.estimate import Estimate
 from harness.report.rehearsal.text import replay_command
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
@@ -23,20 +22,15 @@ from tests.support.paths import TRANSCRIPTS_DIR
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
 
-def test_estimate_divides_runs_among_workers() -> None:
-    estimate = Estimate(seconds_per_run=0.5, parallel=4)
-    assert (estimate.seconds(800), estimate.seconds(1)) == (100.0, 0.5)
-
-
-def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rehearse_prints_run_count_but_no_duration_before_first_run(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupt(*_: object) -> None:
         raise SystemExit(99)
 
     monkeypatch.setattr(campaign, "run_rehearsal", interrupt)
-    monkeypatch.setattr(campaign, "estimate_simulated", lambda *_: Estimate(1.2, 2))
     result = ovnswap("rehearse", "remove", OLD_NODE, "--runs", "1000")
     assert result.exit_code == 99
-    assert mentions(labeled(result.stderr, "expected")[0], "1,000", "10 min")
+    assert mentions(labeled(result.stderr, "expected")[0], "1,000 runs")
+    assert "about" not in result.stderr
 
 
 def test_replay_command_keeps_file_name_with_spaces() -> None:

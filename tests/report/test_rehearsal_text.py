@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from harness.procedures.request import PlanRequest
@@ -10,7 +12,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal.text import attributed_failure_lines, estimate_lines, fault_table, group_by_fault_type
+from harness.report.rehearsal.text import attributed_failure_lines, fault_table, group_by_fault_type, scope_lines
 from harness.util.durations import format_rough_duration
 from tests.support.messages import build_reasons
 
@@ -30,11 +32,11 @@ def tally(*runs: tuple[Verdict, float, tuple[str, ...]]) -> RehearsalTally:
     return totals
 
 
-@pytest.mark.parametrize(("runs", "expected"), [(1, "1 run takes"), (1200, "1,200 runs take")])
-def test_estimate_uses_singular_only_for_one_run(runs: int, expected: str) -> None:
+@pytest.mark.parametrize(("runs", "expected"), [(1, "1 run"), (1200, "1,200 runs")])
+def test_scope_uses_singular_only_for_one_run(runs: int, expected: str) -> None:
     case = Case(PlanRequest("guarded", "remove", NODE))
     request = RehearsalRequest(case, ReplayArguments(f"remove {NODE}"), "", "fake", (), False, runs=runs)
-    assert expected in estimate_lines(request, RehearsalCases((), 2000, 2000, 1, (), {}))[0]
+    assert re.match(rf"expected: {expected}\b", scope_lines(request, RehearsalCases((), 2000, 2000, 1, (), {}))[0])
 
 
 def test_run_with_two_faults_counts_in_both_table_rows() -> None:

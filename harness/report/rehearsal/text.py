@@ -184,18 +184,21 @@ def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
     return f"{total:,} runs ({total // schedules:,} {kinds[pairs]} under {schedules} schedules each)"
 
 
-def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str]:
-    """Return the number of runs and the expected duration, and how to get a result sooner."""
-    runs, estimate = cases.select(request).total, cases.estimate
-    basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
-    basis += ", compiled simulator" if compiled.is_loaded("harness.rehearsal.single_run") else ""
-    basis += ", on this machine instead of the Dask workers" if request.pool is not None else ""
-    subject = "1 run takes" if runs == 1 else f"{runs:,} runs take"
-    lines = [f"expected: {subject} about {format_rough_duration(max(estimate.seconds(runs), 1))} ({basis})"]
+def scope_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str]:
+    """Return the number of runs, and how to get a result sooner.
+
+    The duration is not predicted, because runs share an unknown part of their work. The progress lines measure it.
+    """
+    runs = cases.select(request).total
+    line = "expected: 1 run" if runs == 1 else f"expected: {runs:,} runs"
+    if request.pool is not None:
+        line += " on the Dask workers"
+    elif compiled.is_loaded("harness.rehearsal.single_run"):
+        line += " in the compiled simulator"
+    lines = [line]
     first_round = cases.count_runs(Depth.STANDARD)
     if first_round < runs and not request.pairs and request.schedules == 1:
-        duration = format_rough_duration(estimate.seconds(first_round))
-        lines.append(f"faster: --depth standard stops after the first round ({first_round:,} runs, about {duration})")
+        lines.append(f"faster: --depth standard stops after the first round ({first_round:,} runs)")
     if request.budget is not None:
         lines.append(f"limit: --time-budget stops the rehearsal after {format_rough_duration(request.budget)}")
     return lines
