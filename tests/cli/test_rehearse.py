@@ -171,7 +171,7 @@ def test_rehearse_is_inconclusive_if_time_budget_allows_no_run() -> None:
 
 
 def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
-    """Select all faults so that the first round is still running. After that round, the verdict would be "passed"."""
+    """Select all faults, so that the rehearsal is still running when the signal arrives."""
     command = [
         *WITH_DEFAULT_SIGNALS,
         sys.executable,
@@ -197,7 +197,8 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
     assert "incomplete: interrupted" in out
     saved_receipt = json.loads((tmp_path / "receipt.json").read_text())
     assert saved_receipt["partial"].startswith("interrupted")
-    assert "passed" not in out + saved_receipt["verdict"]
+    assert re.findall(r"(?m)^verdict: (\w+)", out) == ["interrupted"]
+    assert saved_receipt["verdict"] == "incomplete"
     assert 0 < saved_receipt["runs"] < saved_receipt["runsThereAre"]
     assert "Traceback" not in out + err
 

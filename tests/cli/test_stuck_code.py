@@ -143,7 +143,7 @@ def test_directory_keeps_other_verdicts_if_import_is_stuck(monkeypatch: pytest.M
 
 
 def test_gate_starts_no_procedure_long_after_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.cli.inputs.gate.WRAP_UP_SECONDS", 0.0)
+    monkeypatch.setattr("harness.cli.inputs.gate.WRAP_UP_SECONDS", -1.0)  # The deadline has passed at the start.
     monkeypatch.setattr("harness.gate.engine.PlanDriver", None)
     result = ovnswap("gate", "guarded", "--against", "documented", *EXPIRED)
     assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
