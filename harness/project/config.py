@@ -168,8 +168,10 @@ def _read_toml(path: Path, name: str) -> dict[str, Any]:
         content = read_bounded(path, limits.SETTINGS)
     except OSError as error:
         raise BadInput(f"cannot read {name}: {error.strerror}", todo="check the path and its permissions") from None
+    # Text that a Windows tool has appended starts with its own byte order mark, which is invisible in an editor.
+    text = re.sub(r"\r+\n?", "\n", decode_text(content, name)).replace("\n\ufeff", "\n")
     try:
-        return tomllib.loads(re.sub(r"\r+\n?", "\n", decode_text(content, name)))
+        return tomllib.loads(text)
     except RecursionError:
         raise build_nesting_error(name) from None
     except ValueError as error:

@@ -88,7 +88,7 @@ def _describe_invalid_byte(error: UnicodeDecodeError, size: int, name: str) -> U
     line = error.object[: error.start].decode(error.encoding).count("\n") + 1
     offset = size - len(error.object) + error.start  # The decoder did not receive the byte order mark.
     if error.encoding == "utf-8":
-        why = "it may be a binary file, or use a code page such as Windows-1252"
+        why = "it may be a binary file, UTF-16 without a byte order mark, or use a code page such as Windows-1252"
         return UndecodableFile(f"{name}:{line}: invalid UTF-8 at byte {offset}", why=why, todo=_SAVE_AS_UTF8)
     why = "the file is truncated, or text in another encoding was appended"
     return UndecodableFile(f"{name}:{line}: invalid UTF-16 at byte {offset}", why=why, todo=_REPAIR_UTF16)

@@ -241,3 +241,12 @@ def test_init_states_only_what_user_passed(tmp_path, options, expected):
 def test_init_writes_nothing_if_release_is_invalid(tmp_path):
     assert ovnswap("init", str(tmp_path), "--kube-ovn", 'v1.16.2"\nmembers = 1').exit_code == ExitCode.USAGE
     assert not list(Path(tmp_path).iterdir())
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_appended_text_with_byte_order_mark_is_read(tmp_path, encoding):
+    path, parts = tmp_path / "ovnswap.toml", ("version = 1\r\n[cluster]\r\n", "members = 7\r\n")
+    path.write_bytes("".join(parts).encode())
+    expected = load_config(path)
+    path.write_bytes(b"".join(part.encode(encoding) for part in parts))
+    assert load_config(path) == expected
