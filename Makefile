@@ -1,4 +1,4 @@
-# `make scenarios` and `make test` need only make, bash and Python. tests/README.md describes the tiers and variables.
+# `make scenarios` and `make test` need only make, bash and Python. docs/development.md describes the tiers and variables.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -42,7 +42,7 @@ durations: venv ## after make test-all, record the durations from which CI selec
 nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 	@ci/check.sh nightly
 
-nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (tests/README.md lists all)
+nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (docs/development.md lists all)
 	@ci/check.sh nightly $*
 
 lint: venv ## run ruff, the complexity limit, the check of import names, mypy and import-linter

@@ -1,8 +1,8 @@
 """Assign each test to a tier, and run one tier with ``--tier``. The checkout's conftest.py loads this pytest plugin.
 
 The tier depends only on the test's markers. It never depends on timing, on the commit or on the installed programs.
-A tier deselects the tests that it does not cover, so a skipped test is a failure. ``tests/README.md`` describes the
-tiers.
+A tier deselects the tests that it does not cover, so a skipped test is a failure. ``docs/development.md`` describes
+the tiers.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ def fail_if_skipped(report: pytest.TestReport | pytest.CollectReport, config: py
     report.outcome = "failed"
     report.longrepr = (
         f"unexpected skip ({reason.removeprefix('Skipped: ')}) -> install what is missing, give the test a needs_* "
-        f"marker (see tests/README.md), or set {ALLOW_SKIPS}=1"
+        f"marker (see docs/development.md), or set {ALLOW_SKIPS}=1"
     )
 
 

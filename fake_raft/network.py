@@ -6,7 +6,7 @@ direction too, because acknowledgements are lost.
 
 The kernel closes the connections of a killed process, but a host that loses power closes nothing. Probes on healthy
 connections have no effect and are not simulated. The backoff follows RFC 6298, and the rest was measured
-(tests/conformance/README.md).
+(see "Conformance" in docs/development.md).
 """
 
 from __future__ import annotations

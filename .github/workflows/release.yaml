@@ -1,5 +1,5 @@
 # Build and test every artifact. For a version tag, also create a draft release on GitHub. Nothing goes to PyPI.
-# docs/internals/release.md describes the process, and how to run each step locally.
+# docs/development.md describes the process, and how to run each step locally.
 name: release
 on:
   push:

@@ -13,5 +13,5 @@ A search is a test that has the marker ``search`` and uses the fixture of that n
 explores. ``at_least`` has the minimum share of each label, among the stored and among the new states of a run.
 ``max_failed`` is the share of the new states that may fail ``search.expect`` before the whole search fails.
 
-``tests/README.md`` explains how to replay and store states.
+``docs/development.md`` explains how to replay and store states.
 """

@@ -1,7 +1,7 @@
 """Search a bounded model of Raft membership changes for the shortest violation, or prove that there is none.
 
 The search is breadth-first over :class:`harness.model_checker.model.MembershipModel`.
-``docs/explanation/model-checker.md`` describes its coverage.
+``docs/development.md`` describes its coverage.
 
 A counterexample is described as actions that an operator can read. Servers are named s1, s2 and so on.
 """

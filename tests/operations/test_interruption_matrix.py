@@ -1,6 +1,8 @@
 """Tests that a change can be interrupted at any step, and then be continued, rolled back or left alone without harm.
 
-A case is named VERB-MEMBERS-INTERRUPTION-POINT-NUMBER-FOLLOWUP, so ``-k`` can select any part of the matrix.
+A case is named VERB-MEMBERS-INTERRUPTION-POINT-NUMBER-FOLLOWUP, so ``-k`` can select any part of the matrix. The point
+``start-N`` is before step N, ``change-N`` is after its first change, and ``rollout-N`` is after the Nth resume of the
+rollout. A known failure of the search ``interruptions`` stores the name in ``state.case``.
 """
 
 from __future__ import annotations

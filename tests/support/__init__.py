@@ -1,1 +1,1 @@
-"""Helpers, fakes and command-line tools that the tests share. See ``tests/README.md``."""
+"""Helpers, fakes and command-line tools that the tests share. See ``docs/development.md``."""

@@ -1,7 +1,7 @@
 """The conditions that diagnosis detects, with one module per topic.
 
 ``CATALOGUE`` lists them in reporting order, with the most dangerous first. Start with ``tls.py``, which is short.
-``docs/internals/development.md`` explains how to add a condition.
+``docs/development.md`` explains how to add a condition.
 """
 
 from harness.procedures.diagnosis import releases
