@@ -1,6 +1,6 @@
 """ovnswap as a library: plan, rehearse and apply membership changes of Kube-OVN's ovn-central.
 
-The public API consists of ``__all__`` and the modules documented in ``docs/reference/python-api.md``.
+``docs/reference/python-api.md`` shows the supported API.
 ``docs/architecture.md`` describes the packages. Each name is imported on first use (PEP 810), which keeps
 ``import harness`` fast.
 """

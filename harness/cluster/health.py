@@ -75,7 +75,7 @@ def members(view: ClusterView, database: Database) -> tuple[ServerEntry, ...]:
 
 
 def member_hosts(view: ClusterView, database: Database) -> tuple[str, ...]:
-    """Return the sorted hosts of :func:`members`. A host appears once for each server configured on it."""
+    """Return the sorted hosts of the database's members. A host appears once for each server configured on it."""
     return tuple(sorted([host_of(entry.address) for entry in members(view, database)]))
 
 

@@ -688,10 +688,10 @@ class ClusterView:
         return cached
 
     def leader(self, database: Database) -> tuple[str, MemberStatus] | None:
-        """Return the (node, status) of the leader of the main cluster (see :meth:`cluster_id`), or None.
+        """Return the (node, status) of the database's leader, or None.
 
-        If several servers report themselves as leader, prefer the highest term, then the highest commit index, then
-        the longest log.
+        Only the main cluster counts (see :meth:`cluster_id`). If several servers report themselves as leader, prefer
+        the highest term, then the highest commit index, then the longest log.
         """
         try:
             return self._main_leader_cache[database]

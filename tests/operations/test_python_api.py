@@ -35,7 +35,7 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
-GUIDE = ROOT / "docs" / "how-to" / "change-a-node-from-python.md"
+GUIDE = ROOT / "docs" / "reference" / "python-api.md"
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REMOVE = PlanRequest("guarded", "remove", OLD)
 YES = Callbacks(confirm=lambda _proposal: True)
@@ -54,7 +54,8 @@ def members(operators: Operators) -> set[str]:
 
 
 def test_documented_example_replaces_node_without_printing(operators: Operators, cluster: ClusterRef, capsys) -> None:
-    (source,) = re.findall(r"(?ms)^```python\n(.*?)^```", GUIDE.read_text(encoding="utf-8"))
+    blocks = re.findall(r"(?ms)^```python\n(.*?)^```", GUIDE.read_text(encoding="utf-8"))
+    (source,) = [block for block in blocks if "def replace_node" in block]
     example, before = {}, members(operators)
     exec(compile(source, str(GUIDE), "exec"), example)
     result = example["replace_node"](cluster, OLD, SPARE)

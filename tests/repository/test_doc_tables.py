@@ -144,8 +144,8 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/rehearsals.md", "faults"): format_faults,
     ("harness/manual/topics.md", "contents"): format_details_contents,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
-    ("docs/reference/cluster-view.md", "classes"): api_reference.format_cluster_view,
-    ("docs/reference/cluster-view.md", "health"): api_reference.format_health_functions,
+    ("docs/reference/python-api.md", "classes"): api_reference.format_cluster_view,
+    ("docs/reference/python-api.md", "health"): api_reference.format_health_functions,
 }
 
 

@@ -15,10 +15,13 @@ import pytest
 
 import harness
 from ci.pinned import V1_13_OVS_3_1
-from tests.support.paths import ROOT
+from harness.procedures import steps
+from tests.support import api_reference
+from tests.support.paths import DATA_DIR, ROOT
 
 API_TEXT = (ROOT / "docs" / "reference" / "python-api.md").read_text(encoding="utf-8")
 STEPS_TEXT = (ROOT / "docs" / "reference" / "steps.md").read_text(encoding="utf-8")
+PINNED_TEXT = (DATA_DIR / "documented_api.txt").read_text(encoding="utf-8")
 PAGES = [*sorted(ROOT.glob("README*.md")), *sorted((ROOT / "docs").rglob("*.md")), ROOT / "scenarios" / "README.md"]
 PAGES += sorted((ROOT / "harness").rglob("*.md"))  # The text of `ovnswap explain`.
 COPIED_FILES = [
@@ -42,6 +45,9 @@ SHORT_NAMES = {
 """The names with which the documentation starts a dotted name, and their full names."""
 DOTTED_NAME = re.compile(rf"(?<![\w./-])({'|'.join(SHORT_NAMES)})((?:\.[A-Za-z_]\w*)+)")
 FILE_SUFFIXES = (".py", ".md", ".json", ".txt")
+USER_PAGES = [page for folder in ("how-to", "reference") for page in sorted((ROOT / "docs" / folder).glob("*.md"))]
+UNLISTED_NAMES = {"harness": {"History", "Monitor"}, "harness.strategies": {"cases", "planned_faults"}}
+"""The names that are useful only with internal modules. They keep working, because an earlier manual showed them."""
 MISSING = object()
 
 
@@ -60,7 +66,7 @@ def resolve(full_name: str) -> object:
 
 def read_table_rows(heading: str) -> list[list[str]]:
     """Return the cells of the table rows below a heading of the API reference, without the header rows."""
-    section = API_TEXT.partition(f"# {heading}\n")[2].partition("\n### ")[0]
+    section = API_TEXT.partition(f"# {heading}\n")[2].partition("\n##")[0]
     rows = [line.split(" | ") for line in re.findall(r"(?m)^\| (`.*) \|\n(?!\|-)", section + "\n")]
     assert rows, f"no table was found below {heading}"
     return rows
@@ -73,7 +79,7 @@ def list_names(cell: str) -> list[str]:
 def read_documented_api() -> dict[str, set[str]]:
     """Return the names that the reference lists for each module."""
     api: dict[str, set[str]] = defaultdict(set)
-    top_level = API_TEXT.partition("## Documented modules")[0]
+    top_level = API_TEXT.partition("\n## The pytest plugin")[0]
     for heading in re.findall(r"(?m)^### (.*)", top_level):
         api["harness"].update(name for row in read_table_rows(heading) for name in list_names(row[0]))
     for module in re.findall(r"(?m)^### `(harness\.[\w.]+)`", API_TEXT):
@@ -133,14 +139,14 @@ def test_every_action_and_fault_kind_in_api_reference_exists() -> None:
 
 
 def test_api_reference_lists_exactly_top_level_names() -> None:
-    assert API["harness"] == set(harness.__all__)
+    assert API["harness"] == set(harness.__all__) - UNLISTED_NAMES["harness"]
 
 
 @pytest.mark.parametrize("module", ["scenario", "strategies"])
 def test_api_reference_lists_every_public_function(module: str) -> None:
     body = ast.parse(inspect.getsource(resolve(f"harness.{module}"))).body
     public = {node.name for node in body if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")}
-    assert public - API[f"harness.{module}"] == set()
+    assert public - API[f"harness.{module}"] == UNLISTED_NAMES.get(f"harness.{module}", set())
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -151,6 +157,43 @@ def test_every_dotted_name_in_documentation_exists(page: Path) -> None:
 @pytest.mark.parametrize("path", COPIED_FILES, ids=lambda path: str(path.relative_to(ROOT)))
 def test_copied_code_uses_only_documented_names(path: Path) -> None:
     assert find_undocumented_names(path.read_text(encoding="utf-8")) == []
+
+
+@pytest.mark.parametrize("page", USER_PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_examples_in_manual_use_only_documented_names(page: Path) -> None:
+    blocks = re.findall(r"(?ms)^```python\n(.*?)^```", page.read_text(encoding="utf-8"))
+    assert find_undocumented_names("".join(blocks)) == []
+
+
+def test_every_name_in_api_reference_is_pinned() -> None:
+    pinned: dict[str, set[str]] = defaultdict(set)
+    for owner, members in re.findall(r"(?m)^([\w.]+): (.*)", PINNED_TEXT):
+        pinned[owner].update(re.findall(r"(\w+)(?:\(.*?\))?", members))
+    pinned["harness.procedures.steps"].update(re.findall(r"(?m)^(\w+)\(", PINNED_TEXT))
+    shown = dict(API)
+    for cls, names in api_reference.ATTRIBUTES.items():
+        package = "harness" if cls is harness.ClusterView else "harness.cluster"
+        shown[f"{package}.{cls.__name__}"] = set(names.split())
+    assert [f"{owner}.{name}" for owner, names in shown.items() for name in names - pinned[owner]] == []
+
+
+def test_table_of_unsafe_steps_names_only_listed_steps() -> None:
+    table = STEPS_TEXT.partition("## Unsafe steps")[2].partition("\n## ")[0]
+    named = set(re.findall(r"`([A-Z][a-z]\w+)`", table))
+    assert named
+    assert named - API["harness.procedures.steps"] == set()
+
+
+@pytest.mark.parametrize(
+    ("step", "signature"),
+    [
+        (steps.Backup, "`Backup(database)`"),
+        (steps.AwaitInOrder, "`AwaitInOrder(down=())`"),
+        (steps.RollNextPod, '`RollNextPod(number, total, *, leaver="")`'),
+    ],
+)
+def test_format_signature_hides_planner_arguments(step: type[steps.Step], signature: str) -> None:
+    assert api_reference.format_signature(step) == signature
 
 
 def test_tutorial_uses_only_documented_names() -> None:

@@ -26,10 +26,9 @@ def find_harness_imports(source: str) -> list[ast.ImportFrom]:
     return [node for node in nodes if (node.module or "").partition(".")[0] == "harness"]
 
 
-def test_every_public_name_exists_and_is_documented() -> None:
+def test_every_public_name_exists() -> None:
     for name in harness.__all__:
         assert getattr(harness, name) is not None
-        assert f"`{name}`" in API_TEXT
     assert set(harness.__all__) <= set(dir(harness))
     with pytest.raises(AttributeError, match="no attribute 'nothing'"):
         harness.nothing  # type: ignore[attr-defined]  # noqa: B018
@@ -62,7 +61,7 @@ def test_documented_imports_resolve(page: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("source", EXAMPLES, ids=["text", "lab", *map(str, range(len(EXAMPLES) - 2))])
+@pytest.mark.parametrize("source", EXAMPLES, ids=map(str, range(len(EXAMPLES))))
 def test_api_example_runs(source: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(TRANSCRIPTS_DIR / "page")
     exec(compile(source, str(API_PAGE), "exec"), {"__name__": "__main__"})

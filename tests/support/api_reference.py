@@ -1,42 +1,55 @@
-"""Generate the reference of the steps and of ``ClusterView`` from their fields and docstrings."""
+"""Generate the reference of the steps and of ``ClusterView`` from their fields and docstrings.
+
+Every name in the manual is a promise. The generators therefore show only the names that are selected here, and a new
+step, argument or field stays internal until it is added.
+"""
 
 from __future__ import annotations
 
 import inspect
 import re
-import textwrap
-from dataclasses import MISSING, Field, fields
+from collections.abc import Sequence
+from dataclasses import MISSING, fields
+from typing import Any
 
 from harness.cluster import ClusterView, Node, Pod, Versions, Workload, health
 from harness.procedures import steps
 
 STEP_GROUPS = {
-    "raft": "Change and check the Raft members",
-    "rollout_control": "Control a rollout",
-    "rollout": "Restart and remove pods",
-    "nodes": "Clear files and verify the result",
-    "clients": "Update the clients",
-    "leadership": "Control leadership",
-    "documented": "Commands from the Kube-OVN documentation",
-    "manual": "Other runbook commands",
-    "command": "Run your own program",
-    "repair": "Repair a member",
-    "recover": "Recover a database",
-    "restore": "Restore a backup",
-    "compaction": "Replace the bootstrap snapshot",
-    "ports": "Delete outdated ports",
-    "retire": "Remove a node from Kubernetes",
+    "Change and check the Raft members": "AwaitInOrder AwaitVoter Backup Remove ConfirmAddresses ConfirmEnd",
+    "Prepare a node": "Label Unlabel Cordon ClearFiles AwaitPodOn",
+    "Restart and remove ovn-central pods": "SetMinReadySeconds PauseRollout SetEnv KeepPodForLast RollNextPod "
+    "ResumeRollout AwaitNotReady ScaleIn MakeRoom",
+    "Update the clients": "AwaitClients RestartOutdated MoveMonitor",
+    "Remove a node from Kubernetes": "DrainNode StopMachine ForgetNode RemoveChassis",
+    "Run your own program, or wait": "RunCommand Sleep",
+    "Reproduce a runbook": "CheckStatus Kick Leave ConfirmKicked ConfirmJoined Scale RestartRollout RolloutStatus "
+    "UpgradeChart DeletePod DeletePods CheckDirectory RemoveDirectory RemoveFile Drain DeleteNode",
 }
-"""The heading for each module of ``harness.procedures.steps`` that defines steps."""
+"""The steps for users' procedures, by heading. The others are parts of ovnswap's own plans, such as a recovery."""
 
-DESCRIBED_MEMBERS = {
-    *("label", "directory", "nodes", "pods", "workloads", "versions", "unknown", "has_final_steps", "node_ips"),
-    *("node", "node_at", "name_at", "labelled", "workload", "pods_of", "central_pod", "leader"),
+OPTIONAL_ARGUMENTS = {
+    "AwaitInOrder": ("down",),
+    "Cordon": ("unschedulable",),
+    "RestartOutdated": ("at_once",),
+    "RollNextPod": ("leaver",),  # examples/procedures/from_steps.py needs it to remove a node that is down.
+    "RunCommand": ("timeout", "until_success", "cleanup", "use_run_cluster"),
+    "UpgradeChart": ("addresses",),
 }
-"""The members of ``ClusterView`` that a procedure usually needs. All other fields and methods are only named."""
+"""The optional arguments that the manual shows. Only the planner sets the others."""
+
+ATTRIBUTES: dict[type, str] = {
+    ClusterView: "label directory namespace nodes pods workloads versions unknown node_ips node node_at name_at "
+    "labelled workload pods_of central_pod leader",
+    Node: "name address labels ready unschedulable taints",
+    Pod: "name app node address phase ready terminating active restarts labels annotations env",
+    Workload: "kind name app replicas env updated ready available paused",
+    Versions: "kubernetes kube_ovn ovs",
+}
+"""The fields, properties and methods that the manual shows."""
 
 
-def format_table(headings: tuple[str, ...], rows: list[tuple[str, ...]]) -> str:
+def format_table(headings: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> str:
     lines = [" | ".join(cell.replace("|", "\\|") for cell in row) for row in (headings, *rows)]
     return "\n".join([f"| {lines[0]} |", "|---" * len(headings) + "|", *(f"| {line} |" for line in lines[1:])])
 
@@ -54,12 +67,21 @@ def parse_docstring(owner: object) -> tuple[str, dict[str, str]]:
     return body, {name: " ".join(description.split()) for name, description in entries}
 
 
-def format_parameter(field: Field) -> str:
-    return field.name if field.default is MISSING else f"{field.name}={field.default!r}".replace("'", '"')
-
-
 def format_signature(cls: type[steps.Step]) -> str:
-    return f"`{cls.__name__}({', '.join(map(format_parameter, fields(cls)))})`"
+    """Return the required and the selected optional arguments. A ``*`` marks those that must be passed by keyword."""
+    parameters = []
+    has_gap = False
+    for field in fields(cls):
+        if field.default is MISSING:
+            parameters.append(field.name)
+        elif field.name in OPTIONAL_ARGUMENTS.get(cls.__name__, ()):
+            # By position, the value would go to a hidden argument.
+            if has_gap and "*" not in parameters:
+                parameters.append("*")
+            parameters.append(f"{field.name}={field.default!r}".replace("'", '"'))
+        else:
+            has_gap = True
+    return f"`{cls.__name__}({', '.join(parameters)})`"
 
 
 def format_summary(owner: object) -> str:
@@ -68,21 +90,14 @@ def format_summary(owner: object) -> str:
 
 
 def format_steps() -> str:
-    exported = [getattr(steps, name) for name in steps.__all__]
-    classes = [
-        cls for cls in exported if inspect.isclass(cls) and issubclass(cls, steps.Step) and cls is not steps.Step
-    ]
-    groups: dict[str, list[type[steps.Step]]] = {module: [] for module in STEP_GROUPS}
-    for cls in classes:
-        groups[cls.__module__.rpartition(".")[2]].append(cls)
     parts = []
-    for module, group in groups.items():
-        summaries = "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in group)
-        parts += [f"## {STEP_GROUPS[module]}", summaries]
+    for heading, names in STEP_GROUPS.items():
+        classes = [getattr(steps, name) for name in names.split()]
+        parts += [f"## {heading}", "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in classes)]
     return "\n\n".join(parts) + "\n"
 
 
-def format_method(name: str, member: object) -> tuple[str, ...]:
+def format_method(name: str, member: Any) -> tuple[str, ...]:
     function = member.fget if isinstance(member, property) else member
     signature = inspect.signature(function)
     untyped = [item.replace(annotation=item.empty) for item in signature.parameters.values() if item.name != "self"]
@@ -92,31 +107,25 @@ def format_method(name: str, member: object) -> tuple[str, ...]:
     return f"`{name}{parameters}`", f"`{signature.return_annotation}`", summary
 
 
-def format_class(cls: type) -> str:
-    """Return the summary of ``cls``, and its public fields, methods and properties."""
-    body, attributes = parse_docstring(cls)
-    types = {field.name: field.type for field in fields(cls) if not field.name.startswith("_")}
-    missing = [name for name in types if name not in attributes]
-    assert cls is not ClusterView or not missing, f"describe {missing} in the docstring of ClusterView"
-    methods = {
-        name: member
-        for name, member in vars(cls).items()
-        if not name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property))
-    }
-    described = DESCRIBED_MEMBERS if cls is ClusterView else set()
-    rows = [(f"`{name}`", f"`{types[name]}`", attributes[name]) for name in types if name in described]
-    rows += [format_method(name, member) for name, member in methods.items() if name in described]
-    table = format_table(("Name", "Type", "Description"), rows) if rows else ""
-    names = ", ".join(f"`{name}`" for name in (*types, *methods) if name not in described)
-    others = textwrap.fill(f"{'Other attributes' if rows else 'Attributes'}: {names}.", 140)
-    return "\n\n".join(filter(None, (f"## {cls.__name__}", body, table, others)))
+def format_view_member(name: str) -> tuple[str, ...]:
+    types = {field.name: field.type for field in fields(ClusterView)}
+    if name in types:
+        return f"`{name}`", f"`{types[name]}`", parse_docstring(ClusterView)[1][name]
+    return format_method(name, getattr(ClusterView, name))
 
 
 def format_cluster_view() -> str:
-    return "\n\n".join(map(format_class, (ClusterView, Node, Pod, Workload, Versions))) + "\n"
+    members = [format_view_member(name) for name in ATTRIBUTES[ClusterView].split()]
+    parts = [
+        (f"`{cls.__name__}`", ", ".join(f"`{name}`" for name in names.split()), format_summary(cls))
+        for cls, names in ATTRIBUTES.items()
+        if cls is not ClusterView
+    ]
+    view_table = format_table(("Name", "Type", "Description"), members)
+    return f"{view_table}\n\n{format_table(('Class', 'Attributes', 'Description'), parts)}\n"
 
 
 def format_health_functions() -> str:
-    functions = (health.member_hosts, health.all_member_hosts, health.live_hosts, health.is_voter)
+    functions = (health.member_hosts, health.all_member_hosts, health.live_hosts, health.running_hosts, health.is_voter)
     rows = [format_method(function.__name__, function) for function in functions]
     return format_table(("Function", "Type", "Description"), rows) + "\n"

@@ -5,7 +5,7 @@ are stored in plans and journals, so they must not change.
 
 Start with :class:`Step` in ``base.py``, then read ``raft.py`` and ``rollout.py``. ``docs/how-to/write-a-procedure.md``
 shows how to use the steps in your own procedure. ``ovnswap explain STEP`` prints a class's docstring, and
-``docs/reference/steps.md`` has its summary.
+``docs/reference/steps.md`` lists the steps that are meant for users.
 """
 
 from harness.cluster import CENTRAL
