@@ -98,7 +98,7 @@ def format_steps() -> str:
 
 
 def format_method(name: str, member: Any) -> tuple[str, ...]:
-    function = member.fget if isinstance(member, property) else member
+    function: Any = member.fget if isinstance(member, property) else member
     signature = inspect.signature(function)
     untyped = [item.replace(annotation=item.empty) for item in signature.parameters.values() if item.name != "self"]
     parameters = "" if isinstance(member, property) else str(inspect.Signature(untyped))
