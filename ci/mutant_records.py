@@ -185,7 +185,7 @@ def _data(result: MutantResult) -> dict[str, Any]:
     return {result.how: result.by, "runs": result.runs, **run}
 
 
-# -- summaries for bench/results.md -----------------------------------------------------------------------------------
+# -- summaries for docs/explanation/evidence.md -----------------------------------------------------------------------
 
 GUARDED = ("guarded:remove", "guarded:add", "guarded:replace")
 DOCUMENTED = ("documented:remove", "documented:add", "documented:replace")

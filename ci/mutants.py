@@ -68,7 +68,7 @@ def main(names: list[str]) -> int:
             path.write_text(mutant_records.serialize_records(records), encoding="utf-8")
     for suffix in (WITH_BASELINE, ALONE, STEP_CODE):
         if all(label + suffix in records for label in mutant_records.GUARDED):
-            print(f"row for bench/results.md, guarded{suffix}: {format_score_row(records, suffix)}")
+            print(f"row for evidence.md, guarded{suffix}: {format_score_row(records, suffix)}")
     scores = [percent(records[subject.label + WITH_BASELINE]) for subject in subjects]
     return 1 if any(score < scoring.MIN_SCORE_PERCENT for score in scores) else 0
 

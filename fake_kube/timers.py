@@ -128,7 +128,7 @@ MEASURED_DELAYS = MappingProxyType(
 """The measured delays of Kubernetes events in seconds, by name. The first value of each tuple is the typical one.
 
 :func:`choose_delay` picks one of the values, so different test runs can use different delays. Unless a comment names
-another release, the values come from a kind cluster with Kubernetes 1.20.2 and two cores (bench/results.md).
+another release, the values come from a kind cluster with Kubernetes 1.20.2 and two cores.
 """
 
 

@@ -89,7 +89,7 @@ spec:
                   valueFrom: {configMapKeyRef: {name: ovnswap, key: api-server-host}}
                 - name: KUBERNETES_SERVICE_PORT
                   valueFrom: {configMapKeyRef: {name: ovnswap, key: api-server-port}}
-              # This request suits up to about 6,000 ports. Request 1.5 GiB for 60,000 ports (see bench/results.md).
+              # This request suits up to about 6,000 ports. Request 1.5 GiB for 60,000 ports.
               resources:
                 requests: {cpu: 100m, memory: 256Mi}
               securityContext:

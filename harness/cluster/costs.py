@@ -2,8 +2,8 @@
 
 The simulator and the preflight checks share this model.
 
-The times and the memory were measured with the benchmark that bench/results.md describes. Other hardware and other rows
-can differ by a factor of two or more.
+The times and the memory were measured with ``bench.large_database``. Other hardware and other rows can differ
+by a factor of two or more.
 """
 
 from __future__ import annotations

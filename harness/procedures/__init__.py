@@ -6,7 +6,7 @@ such as ``repair.py``. ``steps`` defines the actions, ``planning`` orders and va
 the problems that block a plan. ``advice`` suggests how to fix them, and ``rules`` has the safety rules.
 
 Start with ``plan.py``, then read ``request.py``, which selects the procedure for a request, and ``membership.py``,
-which builds the guarded plans. ``docs/explanation/plan-order.md`` explains the order of the steps. ``blocks.py``
+which builds the guarded plans. ``docs/explanation/design.md`` explains the order of the steps. ``blocks.py``
 splits those plans into the phases from which users build their own procedures.
 """
 

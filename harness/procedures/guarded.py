@@ -9,7 +9,7 @@ with the reason for each step. A test compares these lists with the plans. The s
 OVN_DB_IPS. Leadership transfers are not steps: the runner makes them when a step needs them.
 
 Other sizes, releases and states can need other steps. :mod:`harness.procedures.membership` chooses them, and
-``docs/explanation/plan-order.md`` explains how.
+``docs/explanation/design.md`` explains how.
 """
 
 from __future__ import annotations

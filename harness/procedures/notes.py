@@ -82,7 +82,7 @@ _REMOTE_CONTROLLER = (
 _RESTART_SECONDS = 80.0
 """The outage with small databases, in which the pods stop, start and elect leaders."""
 _SECONDS_PER_MIB = 1.0
-"""The time to convert, load and replicate each MiB of the backup. See "Restores" in bench/results.md."""
+"""The time to convert, load and replicate each MiB of the backup, as ``bench.restore_at_size`` measures it."""
 
 
 def add_installer_notes(view: ClusterView, plan: Plan) -> Plan:

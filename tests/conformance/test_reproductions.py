@@ -1,4 +1,4 @@
-"""Run the reproductions of docs/explanation/findings.md on each OVS release (``make nightly-other-ovs``)."""
+"""Run the reproductions of docs/explanation/upstream-bugs.md on each OVS release (``make nightly-other-ovs``)."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_first_member_rejoins_after_compaction(suite):
     assert result.returncode == NOT_AFFECTED, result.stdout + result.stderr
 
 
-def test_findings_page_links_to_every_reproduction():
-    page = (ROOT / "docs" / "explanation" / "findings.md").read_text(encoding="utf-8")
+def test_upstream_bugs_page_links_to_every_reproduction():
+    page = (ROOT / "docs" / "explanation" / "upstream-bugs.md").read_text(encoding="utf-8")
     assert SCRIPTS
     assert set(re.findall(r"examples/reproductions/([\w-]+\.sh)", page)) == {script.name for script in SCRIPTS}

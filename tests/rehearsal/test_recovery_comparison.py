@@ -1,4 +1,4 @@
-"""Compare the documented recovery with the guarded one, and check the resulting table in bench/results.md.
+"""Compare the documented recovery with the guarded one, and check the table on the evidence page.
 
 Regenerate the table with ``OVN_REWRITE=1 pytest tests/rehearsal/test_recovery_comparison.py``.
 """
@@ -20,7 +20,7 @@ from tests.support.golden import REWRITE
 from tests.support.messages import mentions
 from tests.support.paths import ROOT
 
-README = ROOT / "bench" / "results.md"
+EVIDENCE = ROOT / "docs" / "explanation" / "evidence.md"
 SECONDS_PER_STEP = 15.0
 """Cluster seconds between steps. The documented procedure has no waits of its own."""
 
@@ -45,15 +45,15 @@ def test_documented_recovery_has_nothing_to_do_on_healthy_cluster() -> None:
 
 
 @pytest.mark.slow
-def test_readme_table_matches_rehearsed_recoveries() -> None:
+def test_evidence_table_matches_rehearsed_recoveries() -> None:
     lines = ["| Damage | Kube-OVN | Documented recovery | `ovnswap apply recover` |\n", "|---|---|---|---|\n"]
     for fault, release, description in ROWS:
         ends = " | ".join(rehearse_recovery(procedure, fault, release) for procedure in ("documented", "guarded"))
         lines.append(f"| {description} (`{fault}`) | {release} | {ends} |\n")
-    text = README.read_text(encoding="utf-8")
+    text = EVIDENCE.read_text(encoding="utf-8")
     pattern = re.compile(r"(?<=<!-- recoveries -->\n).*?(?=<!-- end -->)", re.DOTALL)
     expected = pattern.sub(lambda _: "".join(lines), text)
     if REWRITE:
-        README.write_text(expected, encoding="utf-8")
+        EVIDENCE.write_text(expected, encoding="utf-8")
     assert "<!-- recoveries -->" in text
     assert REWRITE or expected == text

@@ -25,7 +25,6 @@ CODE_BLOCKS = re.compile(r"(?ms)^```\w*\n(.*?)^```")
 DOCS = ROOT / "docs"
 SOURCE_READMES = (
     "[a-z]*/README.md",
-    "bench/results.md",
     "examples/*/README.md",
     "scenarios/corpus/README.md",
     "tests/*/README.md",
@@ -57,10 +56,9 @@ def heading_anchors(page: Path) -> set[str]:
     return set(map(to_anchor, list_headings(page.read_text(encoding="utf-8"))))
 
 
-def test_index_links_to_every_page() -> None:
-    linked = {(DOCS / link).resolve() for link in LINKS.findall((DOCS / "README.md").read_text(encoding="utf-8"))}
-    assert {page.resolve() for page in DOCS.rglob("*.md") if page != DOCS / "README.md"} - linked == set()
-    assert {DETAILS, FINDINGS, LINT_RULES} <= linked
+def test_readme_links_to_every_page() -> None:
+    linked = {ROOT / link for link in LINKS.findall(README.read_text(encoding="utf-8"))}
+    assert set(DOCS.rglob("*.md")) - linked == set()
 
 
 def test_pages_named_in_source_exist() -> None:

@@ -45,6 +45,18 @@ def test_evidence_page_matches_stored_results() -> None:
         update_readme_table("# Another page\n", DATA)
 
 
+@pytest.mark.parametrize(("name", "unit", "of"), [("README.md", "s", "of"), ("README.zh.md", "秒", "/")])
+def test_readme_results_match_stored_results(name: str, unit: str, of: str) -> None:
+    rows = [row for row in DATA["rows"] if (row["verb"], row["nodes"]) == ("remove", 3)]
+    table = [
+        [f"{row['undisturbed']['without']} {unit}" for row in rows],
+        [f"{row['undisturbed']['stall']:g} {unit}" for row in rows],
+        [f"{row['survived']} {of} {row['counted']}" for row in rows],
+    ]
+    readme = (ROOT / name).read_text(encoding="utf-8")
+    assert [cells for cells in table if f"| {' | '.join(cells)} |" not in readme] == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("row", DATA["rows"], ids=lambda row: "-".join(map(str, row_key(row))))
 def test_stored_runs_give_same_results_today(row) -> None:

@@ -313,8 +313,7 @@ def test_departing_member_is_inferred_without_plan(is_removal, expected):
 
 
 @pytest.mark.parametrize("issue", KNOWN_ISSUES, ids=lambda issue: issue.link.partition("#")[2])
-def test_known_issue_links_to_existing_section_and_is_listed_in_manual(issue):
+def test_known_issue_links_to_existing_section(issue):
     path, anchor = issue.link.split("#")
     headings = re.findall(r"(?m)^#+ (.*)", (ROOT / path).read_text())
     assert anchor in {heading.lower().replace(" ", "-") for heading in headings}
-    assert f"#{anchor}) |" in (ROOT / "docs/explanation/findings.md").read_text()

@@ -29,7 +29,7 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
-EVIDENCE = ROOT / "bench" / "results.md"
+EVIDENCE = ROOT / "docs" / "explanation" / "evidence.md"
 
 
 @cache

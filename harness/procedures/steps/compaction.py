@@ -2,7 +2,7 @@
 
 That snapshot lists only the first server, and every server that joins receives a copy. If the first server's file is
 damaged later, Kube-OVN restarts it with an empty file and the same ID. It then receives a snapshot in which it is the
-only member, and can elect itself. See "The first member leads alone" in ``docs/explanation/findings.md``.
+only member, and can elect itself. See "The first member leads alone" in ``docs/explanation/upstream-bugs.md``.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ from harness.procedures.steps.transfer import hand_over_before_stop, poll_for, r
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.
 
-Removing a pod can take a minute (bench/results.md).
+Removing a pod can take a minute.
 """
 
 TRANSFER_TIMEOUT = 20.0

@@ -43,13 +43,13 @@ class KnownIssue:
         return f"{self.description} ({EXPLAIN_COMMAND})"
 
 
-_FINDINGS = "docs/explanation/findings.md"
+_BUGS = "docs/explanation/upstream-bugs.md"
 _LIMITS = "docs/explanation/evidence.md#faults-that-need-manual-intervention"
 
 LEADS_ALONE = KnownIssue(
     "an upstream bug: after its file was damaged, the first member received the bootstrap snapshot and led alone. "
     "Compacting the logs prevents this",
-    f"{_FINDINGS}#the-first-member-leads-alone",
+    f"{_BUGS}#the-first-member-leads-alone",
 )
 SECOND_CLUSTER = KnownIssue(
     "a limit of Kube-OVN: if the first member in NODE_IPS loses its files and finds no leader, its start script "
@@ -63,33 +63,33 @@ DISK_LOST_BEFORE_KICK = KnownIssue(
 )
 PRE_VOTE_COUNTED = KnownIssue(
     "a bug in this OVS release: a pre-vote counted as a vote, so a server became the leader without a majority",
-    f"{_FINDINGS}#a-pre-vote-counts-as-a-vote",
+    f"{_BUGS}#a-pre-vote-counts-as-a-vote",
     ovs_commit="5f12cd410",
 )
 STUCK_JOINING = KnownIssue(
     "a bug in this OVS release: a server is still joining although its addition is committed",
-    f"{_FINDINGS}#a-member-stays-in-the-joining-state",
+    f"{_BUGS}#a-member-stays-in-the-joining-state",
     ovs_commit="af5a99737",
 )
 LEFT_TOO_EARLY = KnownIssue(
     "a bug in this OVS release: a server left before its removal was committed, and the others need its vote",
-    f"{_FINDINGS}#a-server-leaves-too-early",
+    f"{_BUGS}#a-server-leaves-too-early",
     ovs_commit="9d15da43b",
 )
 OVERLAPPING_CHANGES = KnownIssue(
     "a bug in OVS: a new leader changed the membership before it had committed an entry of its own term, so two "
     "configurations have majorities that do not overlap",
-    f"{_FINDINGS}#two-leaders-commit",
+    f"{_BUGS}#two-leaders-commit",
 )
 CHECKER_DELETED_DATABASE = KnownIssue(
     "a bug in this Kube-OVN release: the leader checker deleted a database, because NODE_IPS listed more servers than "
     "the cluster had",
-    f"{_FINDINGS}#the-leader-checker-deletes-the-database",
+    f"{_BUGS}#the-leader-checker-deletes-the-database",
 )
 CHECKER_STOPPED_MEMBER = KnownIssue(
     "a bug in this Kube-OVN release: the leader checker took a leader change for a second leader, and stopped a member "
     "that was needed for quorum",
-    f"{_FINDINGS}#the-leader-checker-stops-a-former-leader",
+    f"{_BUGS}#the-leader-checker-stops-a-former-leader",
 )
 
 

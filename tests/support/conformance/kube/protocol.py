@@ -14,7 +14,7 @@ from typing import Any, Protocol
 NODES = "ABCD"
 LABELLED = "ABC"
 DEFAULT_TIMEOUT = 180.0
-"""The default timeout in seconds. Removing a pod occasionally takes up to a minute (see bench/results.md)."""
+"""The default timeout in seconds. Removing a pod occasionally takes up to a minute."""
 
 
 @dataclass(frozen=True, slots=True)
