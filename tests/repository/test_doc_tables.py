@@ -140,7 +140,7 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/properties.md", "table"): format_properties,
     ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
     ("docs/reference/safety-rules.md", "routes"): format_unenforced_rules,
-    ("bench/results.md", "orders"): format_orders,
+    ("docs/explanation/evidence.md", "orders"): format_orders,
     ("docs/reference/rehearsals.md", "faults"): format_faults,
     ("harness/manual/topics.md", "contents"): format_details_contents,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
@@ -164,7 +164,7 @@ def test_generated_table_matches_code(name: str, marker: str) -> None:
 
 
 def test_every_marked_table_has_generator() -> None:
-    pages = [*(ROOT / "docs").rglob("*.md"), *(ROOT / "harness").rglob("*.md"), ROOT / "bench" / "results.md"]
+    pages = [*(ROOT / "docs").rglob("*.md"), *(ROOT / "harness").rglob("*.md")]
     markers = {
         (str(page.relative_to(ROOT)), marker)
         for page in pages
