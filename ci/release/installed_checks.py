@@ -68,6 +68,10 @@ def test_package_is_installed_without_build_tools() -> None:
     assert util.find_spec("mypy") is None
 
 
+def test_catalogue_is_installed() -> None:
+    assert "\nBlocks: " in ovnswap("explain", "VERSION").stdout
+
+
 def test_version_matches_checkout_and_reports_build() -> None:
     process = ovnswap("--version")
     assert (process.stdout, metadata.version("ovnswap")) == (f"ovnswap {VERSION}\n", VERSION)

@@ -55,8 +55,8 @@ def add_step_locations(subject: Subject, failure: FailureMode) -> FailureMode:
 
 def describe_for_python(finding: LintFinding, steps: Sequence[Step]) -> LintFinding:
     """Return ``finding`` with a fix in terms of steps, and with the class and source line of its step in ``steps``."""
-    texts = RULE_TEXTS.get(finding.rule, {})
-    fix = texts.get("Python") or (finding.fix if "Fix" in texts else "restore the steps, or approve the change")
+    entry = RULE_TEXTS[finding.rule]
+    fix = entry.python or (finding.fix if entry.remediation else "restore the steps, or approve the change")
     step = steps[finding.line - 1] if 0 < finding.line <= len(steps) else None
     if step is None or step.origin is None:
         return replace(finding, fix=fix)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.commands.explain import explanations, other_explanations
+from harness.cli.commands.explain import list_entries
 from harness.cluster import DATABASES, health
 from harness.cluster.addresses import join_list
 from harness.cluster.faults import Fault, FaultKind
@@ -33,6 +33,7 @@ COMPACTION = (
 )
 EXECUTED = {
     ("FILES-INTACT", COMPACTION): "test_compaction_rewrites_deleted_file",
+    ("REMAINING-FILES", COMPACTION): "test_compaction_rewrites_deleted_file",
     ("empty-nb", "kubectl rollout restart deployment/kube-ovn-controller -n kube-system"): (
         "test_restart_replaces_only_controller_pods"
     ),
@@ -68,7 +69,7 @@ def environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> CliEnvironme
 @pytest.mark.essential
 def test_every_explained_change_is_executed_by_test() -> None:
     # That topic lists the forms that lint recognizes in a user's runbook. It does not advise running them.
-    entries = [entry for entry in (*explanations(), *other_explanations()) if entry.id != "supported-commands"]
+    entries = [entry for entry in list_entries() if entry.id != "supported-commands"]
     found = {(entry.id, command) for entry in entries for command in find_commands(entry.remediation, entry.details)}
     assert {pair for pair in found if not READ_ONLY.match(pair[1])} == {*EXECUTED, *INCOMPLETE}
     sources = "".join(path.read_text() for path in (ROOT / "tests").rglob("test_*_commands.py"))

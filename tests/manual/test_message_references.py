@@ -12,7 +12,7 @@ import pytest
 
 import harness
 from harness.cli.app import cli
-from harness.cli.commands.explain import explanations, other_explanations
+from harness.cli.commands.explain import list_entries
 
 PACKAGE = Path(harness.__file__).parent
 REPOSITORY_PAGE = re.compile(r"(?<![\w/])(?:docs|scenarios|bench)/[\w/-]+\.md")
@@ -38,7 +38,7 @@ def list_help_texts(command: click.Command) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def messages() -> list[str]:
-    texts = [*list_help_texts(cli), *(entry.title for entry in other_explanations())]
+    texts = [*list_help_texts(cli), *(entry.meaning for entry in list_entries())]
     for path in PACKAGE.rglob("*.py"):
         source = path.read_text("utf-8")
         if ".md" in source or "ovnswap explain" in source:
@@ -52,7 +52,7 @@ def test_messages_cite_no_page_of_repository(messages):
 
 
 def test_messages_cite_only_existing_topics(messages):
-    known = {entry.id for entry in (*explanations(), *other_explanations())} | {"faults", "topics"}
+    known = {entry.id for entry in list_entries()} | {"faults", "topics"}
     cited = {name for text in messages for name in re.findall(r"ovnswap explain ([\w-]+)", text)}
     assert "installer" in cited
     assert cited - known <= {"ID", "without"}  # These words are a placeholder and the rest of a sentence.

@@ -1,4 +1,4 @@
-"""Each setting in docs/reference/assumptions.md that a plan relies on has a check."""
+"""Each setting that a plan relies on has a check."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
-from harness.manual.topics import load_details
+from harness.manual import Kind, load_entries
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
 from harness.procedures.custom.python_procedure import PythonProcedure
@@ -176,6 +176,6 @@ def test_runbook_ends_with_list_and_keeps_backslash_in_code():
     assert rf"'MASTER_NODES={IP_B}\,{IP_C}'" in re.search("`helm upgrade .*`", ending)[0]
 
 
-def test_link_leads_to_table_of_installers():
-    section = load_details()["installer"]
-    assert {"Helm", "install.sh", "kubespray", "kubeasz", "KubeKey"} <= set(re.findall(r"(?m)^\| `?([\w.]+)", section))
+def test_link_leads_to_list_of_installers():
+    section = load_entries(Kind.TOPIC)["installer"].details
+    assert {"Helm", "install.sh", "kubespray", "kubeasz", "KubeKey"} <= set(re.findall(r"(?m)^- `?([\w.]+)", section))

@@ -8,14 +8,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterable
-from itertools import groupby
 
 import pytest
 
-from harness.cli.commands.explain import find_meanings
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.invariants import CATALOGUE, Grade
-from harness.manual.topics import load_sections
 from harness.procedures.planning.order.model import ModelState
 from harness.procedures.planning.order.search import OrderSearch, find_best_order
 from harness.procedures.rules.base import NotEnforced
@@ -24,7 +21,6 @@ from harness.runbooks.command_table import COMMAND_FORMS
 from tests.support import api_reference
 from tests.support.cli import ovnswap
 from tests.support.golden import REWRITE
-from tests.support.pages import FINDINGS, LINT_RULES, list_headings, to_anchor
 from tests.support.paths import ROOT
 
 RECOVERIES = "recoveries"
@@ -80,10 +76,6 @@ def format_order_cost(search: OrderSearch) -> str:
     return f"{order.cost.without} / {order.cost.exposed} / {order.cost.restarts}{mark}"
 
 
-def format_safety_rules() -> str:
-    return format_table(("ID", "Rule"), ((rule.id, rule.statement) for rule in RULES))
-
-
 def format_unenforced_rules() -> str:
     routes: dict[tuple[str, str], list[str]] = {}
     for rule in RULES:
@@ -97,30 +89,6 @@ def format_unenforced_rules() -> str:
 
 def format_commands() -> str:
     return "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```", ""])
-
-
-def summarize_id(name: str) -> str:
-    """Return the summary of an ID for topics.md, with a link to its finding or lint rule."""
-    anchor = to_anchor(name)
-    if name in list_headings(LINT_RULES.read_text("utf-8")):
-        return f"special cases of the [lint rule](lint-rules.md#{anchor})"
-    title = find_meanings(name)[0].title
-    if name in list_headings(FINDINGS.read_text("utf-8")):
-        return f"{title} ([cause and remediation](findings.md#{anchor}))"
-    return title
-
-
-def format_details_contents() -> str:
-    lines = []
-    listed = set()
-    for subject, sections in groupby(load_sections(), key=lambda section: section.subject):
-        lines.append(f"- **[{subject}](#{to_anchor(subject)})**")
-        for section in sections:
-            for name in section.ids:
-                if name not in listed:
-                    lines.append(f"  - [`{name}`](#{to_anchor(section.heading)}): {summarize_id(name)}")
-                    listed.add(name)
-    return "\n".join(lines) + "\n"
 
 
 def format_faults() -> str:
@@ -138,11 +106,8 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/runbook-formats.md", "commands"): format_commands,
     ("docs/reference/gate.md", "releases"): format_gate_releases,
     ("docs/reference/properties.md", "table"): format_properties,
-    ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
-    ("docs/reference/safety-rules.md", "routes"): format_unenforced_rules,
     ("docs/explanation/evidence.md", "orders"): format_orders,
     ("docs/reference/rehearsals.md", "faults"): format_faults,
-    ("harness/manual/topics.md", "contents"): format_details_contents,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
     ("docs/reference/python-api.md", "classes"): api_reference.format_cluster_view,
     ("docs/reference/python-api.md", "health"): api_reference.format_health_functions,

@@ -13,9 +13,9 @@ import pytest
 from ci import picture
 from harness.cli.app import cli
 from harness.errors import ExitCode
-from harness.manual.topics import load_sections
+from harness.manual import Kind, load_entries
 from tests.support.cli import ovnswap
-from tests.support.pages import DETAILS, FINDINGS, LINT_RULES, list_headings, remove_code_blocks, to_anchor
+from tests.support.pages import CATALOGUE_FILE, list_headings, remove_code_blocks, to_anchor
 from tests.support.paths import ROOT
 
 README = ROOT / "README.md"
@@ -31,9 +31,7 @@ SOURCE_READMES = (
     "tests/*/*/README.md",
 )
 PAGES = sorted({README, *DOCS.rglob("*.md"), *(page for pattern in SOURCE_READMES for page in ROOT.glob(pattern))})
-PAGES.append(DETAILS)
-EXPLAIN_REFERENCE = re.compile(r"`ovnswap\s+explain\s+(?!(?:ID|NAME|FAULT)`)([\w-]+)`(?:\]\(([^)]+)\))?")
-"""A reference with its ID, and its link if it has one. Placeholders do not match."""
+PAGES.append(CATALOGUE_FILE)
 
 
 @pytest.mark.slow
@@ -70,7 +68,7 @@ def test_pages_named_in_source_exist() -> None:
 
 def test_relative_links_resolve() -> None:
     broken = []
-    for page in (*PAGES, FINDINGS, LINT_RULES, ROOT / "README.zh.md", ROOT / "CHANGELOG.md"):
+    for page in (*PAGES, ROOT / "README.zh.md", ROOT / "CHANGELOG.md"):
         for link in re.findall(r"\]\((?!https?:)([^)\s]+)\)", page.read_text(encoding="utf-8")):
             name, _, anchor = link.partition("#")
             target = page.parent / name if name else page
@@ -79,69 +77,8 @@ def test_relative_links_resolve() -> None:
     assert broken == []
 
 
-def find_sections(name: str) -> set[tuple[Path, str]]:
-    """Return the page and the anchor of each section or subsection that ``ovnswap explain`` prints for an ID."""
-    pages = [page for page in (FINDINGS, LINT_RULES) if name in list_headings(page.read_text("utf-8"))]
-    targets = {(page, to_anchor(name)) for page in pages}
-    headings = list_headings(DETAILS.read_text("utf-8"))
-    for section in load_sections():
-        if name in section.ids:
-            # The anchor of a repeated heading may lead to the subsection of another ID.
-            subsections = [heading for heading in list_headings(section.body) if headings.count(heading) == 1]
-            targets |= {(DETAILS, to_anchor(heading)) for heading in (section.heading, *subsections)}
-    return targets
-
-
-def find_bad_references(page: Path, text: str) -> list[str]:
-    """Return the ID of each ``ovnswap explain`` reference that has no link, or links to the wrong section."""
-    bad = []
-    for name, link in EXPLAIN_REFERENCE.findall(remove_code_blocks(text)):
-        file, _, anchor = link.partition("#")
-        target = (page.parent / file).resolve() if file else page
-        if sections := find_sections(name):
-            is_linked = (target, anchor) in sections
-        else:  # Most steps, faults and properties are only entries in a list.
-            is_linked = anchor in heading_anchors(target)
-        if not is_linked:
-            bad.append(name)
-    return bad
-
-
-def test_explain_references_link_to_their_sections() -> None:
-    pages = (*PAGES, FINDINGS, LINT_RULES, ROOT / "README.zh.md")
-    assert [(page, name) for page in pages for name in find_bad_references(page, page.read_text("utf-8"))] == []
-
-
-@pytest.mark.parametrize(
-    ("text", "bad"),
-    [
-        ("[`ovnswap explain stubs`](#stubs)", []),
-        ("[`ovnswap explain NO-KICK`](lint-rules.md#no-kick)", []),
-        ("`ovnswap explain ID`", []),
-        ("`ovnswap explain\nstubs`", ["stubs"]),
-        ("`ovnswap explain S15`", ["S15"]),
-        ("[`ovnswap explain stubs`](topics.md)", ["stubs"]),
-        ("[`ovnswap explain stubs`](#lint)", ["stubs"]),
-        ("[`ovnswap explain stubs`](#missing)", ["stubs"]),
-    ],
-)
-def test_find_bad_references_reports_missing_and_wrong_links(text: str, bad: list[str]) -> None:
-    assert find_bad_references(DETAILS, text) == bad
-
-
-def test_subjects_and_sections_of_details_have_unique_anchors() -> None:
-    anchors = [to_anchor(heading) for heading in list_headings(DETAILS.read_text("utf-8"))]
-    linked = {heading for section in load_sections() for heading in (section.subject, section.heading)}
-    assert {heading for heading in linked if anchors.count(to_anchor(heading)) > 1} == set()
-
-
-def test_subjects_of_details_contain_only_sections() -> None:
-    """``explain`` would not print other text, such as a topic whose heading has the wrong level."""
-    assert re.findall(r"(?m)^## (.*)\n(?!\n### )", DETAILS.read_text("utf-8")) == ["Contents"]
-
-
-def test_pages_repeat_no_sentence_of_details() -> None:
-    text = remove_code_blocks("\n\n".join(section.body for section in load_sections()))
+def test_pages_repeat_no_sentence_of_catalogue_details() -> None:
+    text = remove_code_blocks("\n\n".join(entry.details for kind in Kind for entry in load_entries(kind).values()))
     word_lists = [part.removeprefix("- ").split() for part in re.split(r"(?<=\.)\s+|\n\n", text)]
     sentences = [" ".join(words) for words in word_lists if len(words) >= 8]
     for page in DOCS.rglob("*.md"):

@@ -12,7 +12,6 @@ TEXTS = (
     "README.md",
     "docs/**/*.md",
     "harness/manual/*.md",
-    "harness/manual/*.txt",
     "tests/data/transcripts/commands/*",
 )
 
@@ -22,8 +21,8 @@ RETIRED_WORDS = {
     "fault tolerance": r"(quorum|worst|lowest) margin|failure tolerance|failures tolerated",
     "takeover": r"(?<!flow )\bhandovers?\b",
 }
-#: Code, link targets, IDs, and the headings and keys under which ``explain`` finds a stored name.
-STORED_NAMES = re.compile(r"`[^`\n]+`|\]\([^)]*\)|\bHANDOVER\b|^### exempt, laid$|^laid:", re.MULTILINE)
+#: Code, link targets, IDs, and the heading under which ``explain`` finds a stored name.
+STORED_NAMES = re.compile(r"`[^`\n]+`|\]\([^)]*\)|\bHANDOVER\b|^### laid$", re.MULTILINE)
 
 
 def find_retired_words(text: str) -> list[str]:

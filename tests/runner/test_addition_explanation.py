@@ -15,7 +15,7 @@ from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.liveness import MAX_STALL_SECONDS, Terminates
-from harness.manual.topics import load_details
+from harness.manual import Kind, load_entries
 from harness.procedures import steps
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.planning import lookup
@@ -166,4 +166,4 @@ def test_unnoticed_kick_by_automation_names_confirm_end() -> None:
 
 def test_explain_has_topics_that_fixes_name() -> None:
     assert f"explain {remedies.RESUME_SECTION}" in remedies.RESUME_AFTER_FAULT.format_for_python()
-    assert {remedies.ADDITION_SECTION, remedies.RESUME_SECTION} <= set(load_details())
+    assert {remedies.ADDITION_SECTION, remedies.RESUME_SECTION} <= set(load_entries(Kind.TOPIC))

@@ -6,9 +6,7 @@ import re
 
 from tests.support.paths import ROOT
 
-DETAILS = ROOT / "harness" / "manual" / "topics.md"
-FINDINGS = ROOT / "harness" / "manual" / "findings.md"
-LINT_RULES = ROOT / "harness" / "manual" / "lint-rules.md"
+CATALOGUE_FILE = ROOT / "harness" / "manual" / "catalogue.md"
 
 
 def remove_code_blocks(text: str) -> str:

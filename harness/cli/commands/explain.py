@@ -1,14 +1,12 @@
-"""``ovnswap explain``: describe an ID that ovnswap prints, and show how to fix the problem."""
+"""``ovnswap explain``: print the catalogue's entry for an ID, completed with the facts that the code defines."""
 
 from __future__ import annotations
 
 import difflib
 import inspect
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import MISSING, dataclass, fields, replace
-from functools import cache
-from importlib import resources
+from collections.abc import Iterator
+from dataclasses import MISSING, fields, replace
 from pathlib import Path
 
 import click
@@ -18,8 +16,8 @@ from harness.cli.options.common import output_options
 from harness.errors import BadInput
 lazy from harness.cli.output import check_writable, write
 lazy from harness.invariants import CATALOGUE, Grade, Invariant
-lazy from harness.manual import document_sections
-lazy from harness.manual.topics import format_details, load_details, remove_links
+lazy from harness.manual import Entry, Kind, load_entries
+lazy from harness.manual.terminal import format_entry
 lazy from harness.procedures.plan import API_VERSION
 lazy from harness.procedures.rules.base import NotEnforced
 lazy from harness.procedures.rules.catalogue import RULES, Route, SafetyRule
@@ -29,148 +27,124 @@ lazy from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 lazy from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 lazy from harness.rehearsal.faults.initial import INITIAL_FAULTS
 lazy from harness.report import json_data
-lazy from harness.report.layout import wrap_text
+lazy from harness.runbooks import lint
 lazy from harness.runbooks.command_table import COMMAND_FORMS
+lazy from harness.runbooks.lint.base import DEFAULT_FIX
 
 _LISTS = ("faults", "topics")
 """The arguments that select a list instead of one ID."""
 
 
-@dataclass(frozen=True, slots=True)
-class Explanation:
-    """The documentation of one ID. ``cause``, ``diagnosis`` and ``remediation`` are complete sentences.
-
-    Attributes:
-        blocks_plans: Whether the finding blocks plans.
-        title: A short summary.
-        cause: Why the finding occurs.
-        diagnosis: How to diagnose it manually.
-        remediation: How to fix it.
-        sources: References to public documentation or source files.
-        details: The special cases, as Markdown.
-    """
-
-    id: str
-    blocks_plans: bool
-    title: str
-    cause: str
-    diagnosis: str
-    remediation: str
-    sources: tuple[str, ...]
-    details: str = ""
+def list_entries() -> list[Entry]:
+    """Return the complete entry of every ID."""
+    steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
+    return [
+        *_list_written(Kind.FINDING, Kind.PLAN_CHECK, Kind.OTHER_CHECK, Kind.TERM),
+        *_list_topics(),
+        *(_explain_lint_rule(rule.id, rule.level) for rule in lint.RULES),
+        *(_explain_lint_rule(name, level) for name, (level, _) in lint.LINE_RULES.items()),
+        *map(_explain_safety_rule, RULES),
+        *map(_explain_property, CATALOGUE),
+        *(replace(fault, meaning=f"injected fault: {fault.meaning}") for fault in _list_faults()),
+        *map(_explain_step, steps),
+    ]
 
 
-@cache
-def explanations() -> tuple[Explanation, ...]:
-    """Load the sections of findings.md in file order: findings, most dangerous first, then plan checks."""
-    entries = []
-    for name, paragraphs in document_sections("findings.md").items():
-        title, cause, diagnosis, remediation = (
-            remove_links(paragraphs[label]) for label in ("Meaning", "Cause", "Diagnosis", "Remediation")
-        )
-        sources = tuple(paragraphs["References"].removeprefix("- ").split(" - "))
-        entries.append(
-            Explanation(name, paragraphs["Blocks changes"] == "yes", title, cause, diagnosis, remediation, sources)
-        )
-    return tuple(map(_add_details, entries))
+def _list_written(*kinds: Kind) -> list[Entry]:
+    return [entry for kind in kinds for entry in load_entries(kind).values()]
 
 
-def _add_details(entry: Explanation) -> Explanation:
-    """Return ``entry`` with its sections of topics.md appended to its details."""
-    parts = (entry.details, load_details().get(entry.id, ""))
-    return replace(entry, details="\n\n".join(filter(None, parts)))
+def _get_written(kind: Kind, name: str) -> Entry:
+    """Return the catalogue's text for an ID that the code defines. The entry is empty if there is no such text."""
+    return load_entries(kind).get(name, Entry(name, kind))
 
 
-def _short_explanation(name: str, title: str, remediation: str = "", *sources: str) -> Explanation:
-    return Explanation(
-        id=name, title=title, blocks_plans=False, cause="", diagnosis="", remediation=remediation, sources=sources
+def _join_blocks(*blocks: str) -> str:
+    return "\n\n".join(filter(None, blocks))
+
+
+def _list_topics() -> Iterator[Entry]:
+    for topic in _list_written(Kind.TOPIC):
+        if topic.id == "supported-commands":
+            examples = "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```"])
+            yield replace(topic, details=_join_blocks(examples, topic.details))
+        else:
+            yield topic
+
+
+def _list_faults() -> Iterator[Entry]:
+    """Yield the faults that a rehearsal can inject, followed by those that a lab can only start with."""
+    for name, fault in SELECTABLE_FAULTS.items():
+        yield _explain_fault(name, fault.description, f"--faults {name}")
+    for name, initial in INITIAL_FAULTS.items():
+        if name not in SELECTABLE_FAULTS:
+            meaning = f"{initial.description} (only with --initial-fault)"
+            yield _explain_fault(name, meaning, f"--initial-fault {name}@NODE")
+
+
+def _explain_fault(name: str, meaning: str, option: str) -> Entry:
+    return replace(
+        _get_written(Kind.FAULT, name),
+        meaning=meaning,
+        blocks="no, but a run with this fault can fail a rehearsal or the gate",
+        remediation=f"To test a procedure with it, pass `{option}`. `ovnswap replay` shows why a run failed.",
     )
 
 
-def other_explanations() -> list[Explanation]:
-    """Return the explanations of the remaining IDs that appear in reports.
-
-    These are the terms and checks of ``summaries.txt``, lint rules, safety rules, properties, faults and steps. They
-    are loaded only when an ID is requested.
-    """
-    steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
-    rules = document_sections("lint-rules.md")
-    glossary = resources.files("harness.manual").joinpath("summaries.txt").read_text("utf-8")
-    entries = [
-        *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
-        *(_explain_lint_rule(name, paragraphs) for name, paragraphs in rules.items()),
-        _explain_supported_commands(),
-        *map(_explain_safety_rule, RULES),
-        *map(_explain_property, CATALOGUE),
-        *(replace(fault, title=f"injected fault: {fault.title}") for fault in _list_faults()),
-        *(_explain_step(step, RULES) for step in steps),
-    ]
-    return [_add_details(entry) for entry in entries]
+def _explain_lint_rule(name: str, level: str) -> Entry:
+    entry = _get_written(Kind.LINT_RULE, name)
+    blocks_by_level = {
+        lint.ERROR: "yes, it is an error. It can become a warning if ovnswap also simulates the procedure",
+        lint.WARNING: "only with --strict, because it is a warning",
+        lint.NOTE: "no, it is a note",
+    }
+    remediation = entry.remediation or DEFAULT_FIX
+    if entry.python:
+        remediation += f". In a Python procedure, {entry.python}"
+    return replace(entry, blocks=entry.blocks or blocks_by_level[level], remediation=remediation)
 
 
-def _list_faults() -> list[Explanation]:
-    """Return the faults that a rehearsal can inject, followed by those that a lab can only start with."""
-    initial_only = [fault for name, fault in INITIAL_FAULTS.items() if name not in SELECTABLE_FAULTS]
-    return [
-        *(_short_explanation(fault.name, fault.description) for fault in SELECTABLE_FAULTS.values()),
-        *(_short_explanation(fault.name, f"{fault.description} (only with --initial-fault)") for fault in initial_only),
-    ]
-
-
-def _explain_lint_rule(name: str, paragraphs: Mapping[str, str]) -> Explanation:
-    remediation = paragraphs.get("Fix", "")
-    if "Python" in paragraphs:
-        remediation += f". In a Python procedure, {paragraphs['Python']}"
-    sources = [paragraphs["Source"]] if "Source" in paragraphs else []
-    return _short_explanation(name, paragraphs["Why"], remediation, *sources)
-
-
-def _explain_supported_commands() -> Explanation:
-
-    summary = _short_explanation("supported-commands", "the commands that lint recognizes in a runbook or script")
-    examples = "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```"])
-    return replace(summary, details=f"{examples}\n\nFor the commands on a node, see `ovnswap explain lab-commands`.")
-
-
-def _explain_safety_rule(rule: SafetyRule) -> Explanation:
-
+def _explain_safety_rule(rule: SafetyRule) -> Entry:
+    entry = _get_written(Kind.SAFETY_RULE, rule.id)
     routes = []
     for route in Route:
         how = rule.get_enforcement(route)
         description = f"Not enforced. {how.reason}" if isinstance(how, NotEnforced) else how
         routes.append(f"- {route.value}: {description}")
     steps = "every step" if Step in rule.steps else ", ".join(step.__name__ for step in rule.steps)
-    details = (f"The rule guards {steps}.", "### Enforcement", "\n".join(routes))
-    return replace(_short_explanation(rule.id, f"safety rule: {rule.statement}"), details="\n\n".join(details))
+    return replace(
+        entry,
+        meaning=f"safety rule: {rule.statement}",
+        blocks="only as described under Enforcement",
+        details=_join_blocks(entry.details, "### Enforcement", f"The rule guards {steps}.", "\n".join(routes)),
+    )
 
 
-def _explain_property(invariant: type[Invariant]) -> Explanation:
-
+def _explain_property(invariant: type[Invariant]) -> Entry:
     outcomes = {Grade.SAFETY: "unsafe", Grade.ORDER: "stuck", Grade.RUN: "an invalid test"}
-    details = f"A run that violates this property is {outcomes[invariant.grade]}."
+    blocks = f"yes, a run that violates it is {outcomes[invariant.grade]}"
     if invariant.end_grade is not None and invariant.end_grade is not invariant.grade:
-        details += f" If the violation is found in the end state, the run is {outcomes[invariant.end_grade]}."
-    summary = _short_explanation(invariant.id, f"invariant: {invariant.statement}", "", invariant.source)
-    return replace(summary, details=details)
+        blocks += f", or {outcomes[invariant.end_grade]} if the violation is found in the end state"
+    entry = _get_written(Kind.PROPERTY, invariant.id)
+    return replace(entry, meaning=f"invariant: {invariant.statement}", blocks=blocks, references=(invariant.source,))
 
 
-def _explain_step(step: type[Step], rules: Iterable[SafetyRule]) -> Explanation:
-    """Describe ``step`` with its whole docstring, its arguments and those of the safety ``rules`` that guard it."""
+def _explain_step(step: type[Step]) -> Entry:
+    """Describe ``step`` with its whole docstring, its arguments and the safety rules that guard it."""
+    entry = _get_written(Kind.STEP, step.__name__)
     docstring = re.sub(r"(?::\w+:)?`+([^`]+)`+", r"`\1`", inspect.getdoc(step) or "")
     prose, _, attributes = docstring.partition("\n\nAttributes:\n")
     summary, _, body = prose.partition("\n\n")
-    details = [re.sub(r"(?m)^\* ", "- ", body), re.sub(r"(?m)^    (\w+): ", r"- `\1`: ", attributes)]
+    details = [re.sub(r"(?m)^\* ", "- ", body), re.sub(r"(?m)^    (\w+): ", r"- `\1`: ", attributes), entry.details]
     if arguments := _list_arguments(step):
         details += ["### Arguments", "\n".join(arguments)]
-    if guards := [f"- {rule.id}: {rule.statement}" for rule in rules if step in rule.steps]:
+    if guards := [f"- {rule.id}: {rule.statement}" for rule in RULES if step in rule.steps]:
         details += ["### Safety rules", "\n".join(guards)]
-    entry = _short_explanation(step.__name__, f"step: {' '.join(summary.split())}")
-    return replace(entry, details="\n\n".join(filter(None, details)))
+    return replace(entry, meaning=f"step: {' '.join(summary.split())}", details=_join_blocks(*details))
 
 
 def _list_arguments(step: type[Step]) -> list[str]:
     """Return a list item for each argument of ``step``, with its default and the values that it accepts."""
-
     items = []
     for field in fields(step):
         default = "" if field.default is MISSING else f"={field.default!r}"
@@ -182,42 +156,51 @@ def _list_arguments(step: type[Step]) -> list[str]:
 @click.argument("name", metavar="[ID]", required=False)
 @output_options("text", "json")
 def explain(name: str | None, form: str | None, path: Path | None) -> None:
-    """Explain an ID that ovnswap prints, with its special cases.
+    """Explain what an ID means, whether it blocks, and what to do.
 
     ID is a finding, a check, a lint rule, a safety rule, a property, a fault, a step or a term from a report. Without
-    an ID, list all findings and plan checks. Use `faults` to list the faults, and `topics` to list the IDs and terms
-    that have further details.
+    an ID, list all findings and plan checks. Use `faults` to list the faults, and `topics` to list the other subjects.
     """
     check_writable(path)
     if name is None:
-        entries = list(explanations())
+        entries = _list_written(Kind.FINDING, Kind.PLAN_CHECK)
     elif name == "faults":
-        entries = _list_faults()
+        entries = list(_list_faults())
     elif name == "topics":
-        entries = [entry for entry in (*explanations(), *other_explanations()) if entry.id in load_details()]
+        entries = list(_list_topics())
     else:
         entries = find_meanings(name)
     if form == "json":
-        items = [
-            {"id": item.id, "title": item.title, "forbidsChanges": item.blocks_plans}
-            | {"cause": item.cause, "look": item.diagnosis, "mend": item.remediation, "sources": item.sources}
-            | {"details": item.details}
-            for item in entries
-        ]
+        items = [_serialize(entry) for entry in entries]
         write(json_data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
     elif name is None or name in _LISTS:
         width = max(len(entry.id) for entry in entries)
-        write("\n".join(f"{entry.id.ljust(width)}  {entry.title}" for entry in entries), path)
+        write("\n".join(f"{entry.id.ljust(width)}  {entry.meaning}" for entry in entries), path)
     else:
-        write("\n\n".join("\n".join(format_explanation(entry)) for entry in entries), path)
+        write("\n\n".join("\n".join(format_entry(entry)) for entry in entries), path)
 
 
-def find_meanings(name: str) -> list[Explanation]:
-    """Return every explanation of an ID. For example, ``STALL`` is both a check and a lint rule.
+def _serialize(entry: Entry) -> dict[str, object]:
+    only_fails_tests = entry.kind in (Kind.LINT_RULE, Kind.PROPERTY, Kind.TERM)
+    return {
+        "id": entry.id,
+        "title": entry.meaning,
+        "forbidsChanges": entry.can_block and not only_fails_tests,
+        "blocks": entry.blocks,
+        "cause": entry.cause or entry.why,
+        "look": entry.diagnosis,
+        "mend": entry.remediation,
+        "sources": entry.references,
+        "details": entry.details,
+    }
+
+
+def find_meanings(name: str) -> list[Entry]:
+    """Return every entry for an ID. For example, ``STALL`` is both a check and a lint rule.
 
     An exact match takes precedence, because the check ``RESTART`` and the fault ``restart`` differ only in case.
     """
-    known = [*explanations(), *other_explanations()]
+    known = list_entries()
     name = re.sub(r" \d+$", "", name)  # A dry run numbers its checks, as in "STEP 4".
     if exact := [entry for entry in known if entry.id == name]:
         return exact
@@ -227,28 +210,3 @@ def find_meanings(name: str) -> list[Explanation]:
     near = [ids[match] for match in difflib.get_close_matches(name.lower(), ids, cutoff=0.7)]
     todo = f"ovnswap explain {near[0]}" if near else "run ovnswap explain without an ID to list the findings"
     raise BadInput(f"unknown ID {name!r}", todo=todo)
-
-
-def format_explanation(entry: Explanation) -> list[str]:
-    """Format one explanation as wrapped paragraphs."""
-    lines = wrap_text(entry.title, f"{entry.id}: ", "  ")
-    if entry.cause:
-        blocks = "yes (only a plan that fixes it is allowed)" if entry.blocks_plans else "no (this is a warning)"
-        lines.append(f"Blocks changes: {blocks}")
-    for title, paragraph in (
-        ("Cause", entry.cause),
-        ("Diagnosis", entry.diagnosis),
-        ("Remediation", entry.remediation),
-    ):
-        lines += ["", title, *_format_paragraph(paragraph)] if paragraph else []
-    lines += format_details(entry.details)
-    return [*lines, *(["", "References", *(f"  {source}" for source in entry.sources)] if entry.sources else [])]
-
-
-def _format_paragraph(text: str) -> list[str]:
-    """Wrap and indent ``text``. Each item of a numbered list starts on a new line."""
-    introduction, *parts = re.split(r"(?:^|(?<=[.:] ))(\d)\. ", text)
-    lines = wrap_text(introduction, "  ") if introduction else []
-    for number, item in zip(parts[::2], parts[1::2], strict=True):
-        lines += wrap_text(item, f"  {number}. ")
-    return lines

@@ -1,7 +1,7 @@
 """Detection of problems in a cluster view. ``status``, the preflight checks and ``apply`` all use it.
 
 A condition is a kind of problem, and a finding is one occurrence of it. Start with :func:`findings` below and with
-``base.py``, which defines both. The conditions are in ``conditions``, and ``manual/findings.md`` has the text for
+``base.py``, which defines both. The conditions are in ``conditions``, and ``manual/catalogue.md`` has the text for
 ``ovnswap explain``. If fixing a finding needs a plan, :mod:`harness.procedures.advice` adds the suggested fix. The
 tests are in ``tests/procedures/diagnosis``.
 """

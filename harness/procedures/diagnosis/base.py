@@ -1,6 +1,6 @@
 """Types for conditions and findings. A condition is a kind of cluster problem, with a function that detects it.
 
-``manual/findings.md`` describes each condition for users.
+``manual/catalogue.md`` describes each condition for users.
 """
 
 from __future__ import annotations

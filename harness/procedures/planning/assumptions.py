@@ -1,4 +1,4 @@
-"""Check the assumptions that a membership change makes about workloads and nodes (see docs/reference/assumptions.md).
+"""Check the assumptions that a membership change makes about workloads and nodes.
 
 A check is only reported when it fails or warns. A setting that the input does not show is never reported as ok.
 """

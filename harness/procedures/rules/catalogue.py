@@ -4,8 +4,7 @@ The routes cannot share their code, because an export must run without Python. T
 Each precondition has its statement and its checks in its own module of this package. The other rules are
 stated here, and point to their code.
 
-``tests/procedures/rules/test_safety_rules.py`` violates each rule on each route, and
-``docs/reference/safety-rules.md`` is generated from it.
+``tests/procedures/rules/test_safety_rules.py`` violates each rule on each route.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The rules that ``ovnswap lint`` applies to the steps of a runbook.
 
 Start with ``rules.py``, which lists the rules, then read their implementations in ``checks.py``. ``plan_rules.py``
-covers exported plans that were edited, and ``harness/manual/lint-rules.md`` explains each rule to the user.
+covers exported plans that were edited, and ``harness/manual/catalogue.md`` explains each rule to the user.
 """
 
 from harness.runbooks.lint.base import ERROR, NOTE, WARNING, LintFinding, Rule

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
-from harness.manual import document_sections
+from harness.manual import Kind, load_entries
 from harness.procedures.steps import SetEnv, Step
 from harness.runbooks.runbook import Runbook
 
@@ -177,7 +177,7 @@ DEFAULT_FIX = "restore the exported steps, or generate a new plan with `ovnswap 
 """The default fix, which the rules for exported plans use."""
 
 
-RULE_TEXTS = document_sections("lint-rules.md")
+RULE_TEXTS = load_entries(Kind.LINT_RULE)
 
 
 def build_rule(
@@ -188,8 +188,6 @@ def build_rule(
     verbs: tuple[str, ...] = MEMBERSHIP_VERBS,
     hazards: tuple[int, ...] = (),
 ) -> Rule:
-    """Build a rule with the explanation, source and fix from its section of lint-rules.md."""
-    paragraphs = RULE_TEXTS[name]
-    return Rule(
-        name, level, paragraphs["Why"], paragraphs["Source"], paragraphs.get("Fix", DEFAULT_FIX), check, verbs, hazards
-    )
+    """Build a rule with the explanation, source and fix from its entry in the catalogue."""
+    entry = RULE_TEXTS[name]
+    return Rule(name, level, entry.why, entry.references[0], entry.remediation or DEFAULT_FIX, check, verbs, hazards)

@@ -86,7 +86,7 @@ RULES: tuple[Rule, ...] = (
 NOT_UNDERSTOOD, WILL_FAIL, NOT_TRIED, NO_TIMEOUT = "NOT-UNDERSTOOD", "WILL-FAIL", "NOT-TRIED", "NO-TIMEOUT"
 NOT_REACHED = "NOT-REACHED"
 LINE_RULES = {
-    name: (level, RULE_TEXTS[name]["Why"])
+    name: (level, RULE_TEXTS[name].meaning)
     for name, level in (
         (NOT_UNDERSTOOD, ERROR),
         (WILL_FAIL, ERROR),

@@ -1,7 +1,7 @@
 """Tests that each refusal which can persist in a working cluster disappears when the operator follows its advice.
 
-The cases are the rows of docs/reference/refusals.md that other tests do not cover. The causes that the simulator does
-not model are in tests/procedures/advice/test_refusal_advice.py.
+The cases are the refusals that other tests do not cover. The causes that the simulator does not model are in
+tests/procedures/advice/test_refusal_advice.py.
 """
 
 from __future__ import annotations
