@@ -20,9 +20,8 @@ STATEMENTS = (
     ("docs/explanation/design.md", "the source of Kubernetes 1.20 to {newest_kubernetes}"),
     ("docs/explanation/design.md", "from v1.10.0 up to {newest_kube_ovn}"),
     ("docs/how-to/rehearse.md", "tested: Kube-OVN {kube_ovn}; Kubernetes {kubernetes}"),
-    ("docs/reference/gate.md", "the newest examined release, Kube-OVN {kube_ovn}, or to Kubernetes {kubernetes}"),
     ("docs/reference/python-api.md", "Sets the release. The default is {kube_ovn}"),
-    ("docs/reference/rehearsals.md", "examined releases: Kubernetes {kubernetes}, Kube-OVN {kube_ovn} and OVS {ovs}"),
+    ("docs/reference/rehearsals.md", "default releases: Kubernetes {kubernetes}, Kube-OVN {kube_ovn} and OVS {ovs}"),
 )
 """Each file with a template for its statement. The fields are the keys of :data:`CURRENT_VALUES`."""
 

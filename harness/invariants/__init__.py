@@ -4,7 +4,7 @@ Each property is a class with an ID, a statement and a source. The IDs start wit
 rules, L for liveness and M for the validity of the run itself.
 
 Start with ``base.py``, which lists the events that a property can observe, then read ``monitor.py``.
-``docs/reference/properties.md`` has the table of all properties.
+``docs/reference/rehearsals.md`` has the table of the properties.
 """
 
 from __future__ import annotations

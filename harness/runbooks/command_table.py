@@ -1,6 +1,6 @@
 """The table of recognized runbook commands, each with an action name (``verb``), an example and a pattern.
 
-``docs/reference/runbook-formats.md`` contains the same table, and a test keeps the two in sync.
+``ovnswap explain supported-commands`` prints the examples.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Test each row of the exemption table in docs/reference/properties.md in both directions.
+"""Test each row of the exemption table in docs/reference/rehearsals.md in both directions.
 
 Each drill runs three times: as the exempt case, as the same case with the exemption disabled, and as the nearest case
 that is not exempt. The properties that need a plan's purpose use ``swap``, which is ``observe`` around one plan.
@@ -493,7 +493,7 @@ def lab(monkeypatch, tmp_path):
 
 
 def test_every_row_of_table_has_drills():
-    section = (ROOT / "docs/reference/properties.md").read_text().partition("## Exemptions")[2]
+    section = (ROOT / "docs/reference/rehearsals.md").read_text().partition("### Exemptions")[2].partition("\n## ")[0]
     _header, *documented = re.findall(r"(?m)^\| *([^-|][^|]*?) *\|([^|]*)\|", section)
     assert [properties for properties, _ in documented] == [row.properties for row in ROWS]
     for (_, case), row in zip(documented, ROWS, strict=True):

@@ -17,7 +17,6 @@ from harness.procedures.planning.order.model import ModelState
 from harness.procedures.planning.order.search import OrderSearch, find_best_order
 from harness.procedures.rules.base import NotEnforced
 from harness.procedures.rules.catalogue import RULES, Route
-from harness.runbooks.command_table import COMMAND_FORMS
 from tests.support import api_reference
 from tests.support.cli import ovnswap
 from tests.support.golden import REWRITE
@@ -87,10 +86,6 @@ def format_unenforced_rules() -> str:
     return format_table(("ID", "Not enforced by", "What to do instead"), rows)
 
 
-def format_commands() -> str:
-    return "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```", ""])
-
-
 def format_faults() -> str:
     faults = json.loads(ovnswap("explain", "faults", "-o", "json").stdout)["items"]
     return format_table(("Fault", "Effect"), ((f"`{fault['id']}`", fault["title"]) for fault in faults))
@@ -103,9 +98,8 @@ def format_gate_releases() -> str:
 
 
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
-    ("docs/reference/runbook-formats.md", "commands"): format_commands,
     ("docs/reference/gate.md", "releases"): format_gate_releases,
-    ("docs/reference/properties.md", "table"): format_properties,
+    ("docs/reference/rehearsals.md", "table"): format_properties,
     ("docs/explanation/evidence.md", "orders"): format_orders,
     ("docs/reference/rehearsals.md", "faults"): format_faults,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,

@@ -3,5 +3,5 @@
 The controller runs in a sandbox against a lab in which machines are added, removed and fail. Start with
 ``single_run.py``, which runs and checks one such test. ``campaign.py`` combines the runs into a verdict, and
 ``controller.py`` describes the controller and loads its manifests. The user guide is
-``docs/how-to/gate-a-controller.md``.
+``docs/how-to/gate.md``.
 """
