@@ -259,7 +259,7 @@ def test_runbook_check_accepts_uid_from_operator_if_no_server_runs(
 def test_printed_commands_start_with_check_of_runbook(options: tuple[str, ...]) -> None:
     runbook = ovnswap("plan", "remove", THIRD, *SIM, *options, "-o", "md").stdout
     check = re.findall(r"(?s)```bash\n(.*?)```", runbook)[0].splitlines()
-    printed = ovnswap("plan", "remove", THIRD, *SIM, *options).stdout.partition("\n\n")[2]
+    printed = ovnswap("plan", "remove", THIRD, *SIM, *options).stdout.partition("\nVERIFY THE CLUSTER\n")[2]
     assert "config view" in check[1]
     assert re.findall(r"(?m)^    (.*)", printed)[: len(check)] == check
 

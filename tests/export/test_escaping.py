@@ -11,7 +11,6 @@ import re
 import subprocess
 import tempfile
 from dataclasses import fields, is_dataclass, replace
-from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
 
@@ -179,27 +178,16 @@ def test_finding_commands_do_not_execute_payload_in_names(payload: str, scratch:
     run("\n".join(line for line in commands if not re.search(PLACEHOLDER, line)), scratch)
 
 
-class Elements(HTMLParser):
-    """An HTML parser that records the name of each start tag."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.found: list[str] = []
-
-    def handle_starttag(self, tag: str, attrs: object) -> None:
-        self.found.append(tag)
-
-
 @pytest.mark.parametrize("payload", PAYLOADS)
 def test_runbook_has_no_markup_or_command_from_payload(payload: str, scratch: Path) -> None:
     for plan, view in plans(PAYLOADS[payload]):
         runbook = render_runbook(plan, plan.forecast(view), view)
         blocks = re.findall(r"(?ms)^```bash\n(.*?)\n```$", runbook)
         run("\n".join(block for block in blocks if not re.search(PLACEHOLDER, block)), scratch)
-        prose = re.sub(r"(?ms)^```bash\n.*?\n```$|^<!-- .*? -->$", "", runbook)
-        reader = Elements()
-        reader.feed(re.sub(r"(?<!`)(`+)(?!`).+?(?<!`)\1(?!`)", "", prose))  # Remove code spans (CommonMark 6.1).
-        assert reader.found == []
+        tokens = MarkdownIt().parse(re.sub(r"(?ms)^<!-- .*? -->$", "", runbook))
+        kinds = {token.type for block in tokens for token in (block, *(block.children or ()))}
+        assert "fence" in kinds
+        assert not kinds & {"html_block", "html_inline", "image"}
 
 
 def test_step_title_is_text_in_runbook() -> None:
