@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import select
-import signal
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.support.truth.console import ShellResult
@@ -21,10 +19,9 @@ class KillingTerminal(Terminal):
     def _run_request(self, arguments: list[str]) -> ShellResult:
         if arguments[1] != "kill":
             return ShellResult(7, "")
-        process = os.pidfd_open(int(arguments[2]))
-        signal.pidfd_send_signal(process, signal.SIGKILL)
-        select.select([process], [], [])
-        os.close(process)
+        process = psutil.Process(int(arguments[2]))
+        process.kill()
+        process.wait()
         return ShellResult(3, "")
 
 

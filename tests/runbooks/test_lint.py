@@ -509,7 +509,7 @@ def test_unreadable_path_is_reported_as_usage_error(tmp_path: Path) -> None:
 
 INVALID_FILES = [
     pytest.param(b"", "not a runbook: .*empty -> ", id="empty"),
-    pytest.param(b"x" * (10 << 20), "1 MiB -> ", id="too large"),
+    pytest.param(b"x" * (10 << 20), "larger than 1 MiB", id="too large"),
     pytest.param(b"```\nkubectl ko nb kick \xff\xfe\n```\n", r"a.md:2: .*byte 23 .*-> .*UTF-8", id="invalid UTF-8"),
     pytest.param(b"# prose\n", "no commands -> ", id="no commands"),
     pytest.param(

@@ -93,7 +93,7 @@ def test_exponentially_growing_variable_hits_size_limit(line: str, tmp_path: Pat
     for path in (script, document):
         result = ovnswap("lint", str(path))
         assert result.exit_code == 2
-        assert re.search(rf"{path.name}:\d+: .*\b4096 KiB", result.output), result.output
+        assert re.search(rf"{path.name}:\d+: .*\b4 MiB", result.output), result.output
 
 
 @pytest.mark.slow
