@@ -66,9 +66,11 @@ def test_gate_fails_harm_that_only_bash_does_and_replays_it_in_sandbox() -> None
     assert STOP_ALL in lines["bash"]
 
     replay = shlex.split(lines["next"])[1:]
-    assert ovnswap(*replay).exit_code == 1
-    replay.remove("--use-sandbox")
-    assert ovnswap(*replay).exit_code == 0
+    replayed = ovnswap(*replay, "-o", "json")
+    assert replayed.exit_code == 1
+    full_command = shlex.split(json.loads(replayed.stdout)["replay"])[1:]
+    full_command.remove("--use-sandbox")
+    assert ovnswap(*full_command).exit_code == 0
 
 
 @needs_sandbox
