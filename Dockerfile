@@ -1,4 +1,4 @@
-# The ovnswap image for Jobs and CronJobs. See docs/how-to/run-in-a-cluster.md.
+# The ovnswap image for Jobs and CronJobs. See docs/how-to/monitor.md.
 #
 #   docker build -t ovnswap .
 #

@@ -1,4 +1,4 @@
-# Back up nb and sb every six hours, and keep the backups of one week. See docs/how-to/run-in-a-cluster.md.
+# Back up nb and sb every six hours, and keep the backups of one week. See docs/how-to/monitor.md.
 #
 #   IMAGE=... envsubst <backup.yaml | kubectl apply -f -
 #

@@ -1,4 +1,4 @@
-# The service account for replace.yaml. See docs/how-to/run-in-a-cluster.md.
+# The service account for replace.yaml. See docs/how-to/monitor.md.
 #
 #   kubectl apply -f replace-rbac.yaml
 #

@@ -1,4 +1,4 @@
-# Replace one ovn-central node unattended. Apply replace-rbac.yaml first. See docs/how-to/run-in-a-cluster.md.
+# Replace one ovn-central node unattended. Apply replace-rbac.yaml first. See docs/how-to/monitor.md.
 #
 #   IMAGE=... JOB_NAME=... OLD_NODE=... NEW_NODE=... envsubst <replace.yaml | kubectl apply -f -
 #

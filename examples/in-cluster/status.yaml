@@ -1,5 +1,5 @@
 # Publish the cluster's status every two minutes through node-exporter's textfile collector.
-# See docs/how-to/run-in-a-cluster.md.
+# See docs/how-to/monitor.md.
 #
 #   IMAGE=... envsubst <status.yaml | kubectl apply -f -
 #

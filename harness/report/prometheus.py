@@ -1,6 +1,6 @@
 """Format a cluster's status in the Prometheus text exposition format.
 
-examples/monitoring/README.md defines the metrics. Their names and labels are a public interface, like the JSON keys.
+docs/how-to/monitor.md defines the metrics. Their names and labels are a public interface, like the JSON keys.
 """
 
 from __future__ import annotations

@@ -22,13 +22,12 @@ def test_label_values_are_escaped() -> None:
 
 
 def test_documented_metrics_and_labels_match_output() -> None:
-    definitions = RULES.with_name("README.md").read_text(encoding="utf-8")
-    rows = re.findall(r"(?m)^\| `(ovnswap_\w+)` \|([^|]*)\|", definitions)
+    page = (ROOT / "docs" / "how-to" / "monitor.md").read_text(encoding="utf-8")
+    rows = re.findall(r"(?m)^\| `(ovnswap_\w+)` \|([^|]*)\|", page)
     samples = re.findall(r"(?m)^(\w+)(\S*) ", export(CLUSTER_FILES / "nb-damaged.txt").stdout)
     documented = {name: {*re.findall(r"\w+", labels)} for name, labels in rows}
     assert documented == {name: {*re.findall(r'(\w+)="', labels)} for name, labels in samples}
     assert {*documented} == {*METRICS}
-    page = (ROOT / "docs" / "how-to" / "monitor.md").read_text(encoding="utf-8")
     rules = "".join(path.read_text() for path in RULES.parent.glob("*alerts.yaml"))
     assert {*re.findall(r"(?m)^\| `(Ovn\w+)`", page)} == {*re.findall(r"alert: (\w+)", rules)}
 

@@ -98,6 +98,7 @@ def format_gate_releases() -> str:
 
 
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
+    ("docs/how-to/export-a-plan.md", "routes"): format_unenforced_rules,
     ("docs/reference/gate.md", "releases"): format_gate_releases,
     ("docs/reference/rehearsals.md", "table"): format_properties,
     ("docs/explanation/evidence.md", "orders"): format_orders,

@@ -4,7 +4,7 @@ Start with ``executor.py``, which combines the other modules. These details matt
 
 - ``ovnswap apply`` holds a Lease as its lock, and renews it every 15 s (``lease.py``).
 - REST requests and exec share one transport, which follows kubectl's rules for credentials, impersonation, proxies and
-  TLS (``transport.py``; see ``docs/how-to/connect-to-a-cluster.md``).
+  TLS (``transport.py``; see ``docs/how-to/install.md``).
 - In a cluster with more than 50 nodes, all nodes and their ovs-ovn pods are listed once (``list_cache.py``). Later
   status checks read only the nodes involved in the change, and follow ovs-ovn through its DaemonSet status. Everything
   is listed again only if that status makes no progress for five minutes, or counts pods on new nodes.

@@ -49,7 +49,7 @@ def built_image() -> Iterator[str]:
 
 
 class Workloads(ExitStack):
-    """Sets the cluster up as docs/how-to/run-in-a-cluster.md describes, and undoes that on exit."""
+    """Sets the cluster up as docs/how-to/monitor.md describes, and undoes that on exit."""
 
     def __init__(self, lab: KindExecutor, image: str) -> None:
         super().__init__()
