@@ -317,16 +317,7 @@ class LockedCluster:
             plan = replace(plan, checks=(*plan.checks, *(check for check in probes if check.verdict == REFUSED)))
             plan = add_port_preview(plan, view, self.executor)
             control = RunControl(plan, self._settings.conditions, notify, callbacks.confirm_step)
-            # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
-            shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]
-            if plan.reviewed is not None:
-                notify(
-                    f"continuing the reviewed plan (digest {plan.digest}) with steps {format_ranges(plan.step_numbers)}"
-                )
-            is_confirmed = callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
-            # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
-            if not is_confirmed and not plan.refusals:
-                raise Interrupted("not confirmed", why="nothing was changed", todo="rerun the command to try again")
+            self._confirm(plan, until, is_continued=bool(timeout))
             if (
                 not timeout
                 or plan.refusals
@@ -334,6 +325,19 @@ class LockedCluster:
             ):
                 return view, plan, control, helper_nodes(plan, view, files) if is_probed and not plan.refusals else []
             notify("the cluster changed while waiting for confirmation, so the plan is being rebuilt")
+
+    def _confirm(self, plan: Plan, until: str, *, is_continued: bool) -> None:
+        """Show ``plan``, and raise :class:`Interrupted` if the operator declines it."""
+        # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
+        shown = [check for check in plan.checks if not is_continued or check.id != "DRIFT"]
+        if plan.reviewed is not None:
+            self._callbacks.on_message(
+                f"continuing the reviewed plan (digest {plan.digest}) with steps {format_ranges(plan.step_numbers)}"
+            )
+        is_confirmed = self._callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
+        # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
+        if not is_confirmed and not plan.refusals:
+            raise Interrupted("not confirmed", why="nothing was changed", todo="rerun the command to try again")
 
     def _has_consent(self, request: PlanRequest) -> bool:
         """Return whether the plan may have commands. An operator who names a function already runs its code."""
