@@ -62,6 +62,9 @@ class RecordedRandom(random.Random):
         options = range(start) if stop is None else range(start, stop, step)
         return self._take(self._source.randrange(start, stop, step), lambda value: _is_in(value, options))
 
+    def randint(self, a: int, b: int) -> int:
+        return self.randrange(a, b + 1)  # The inherited method would record the random bits instead of the number.
+
     def choice(self, seq: Sequence[Any]) -> Any:
         return self._take_options(seq, [self._source.choice(range(len(seq)))])[0]
 
