@@ -73,6 +73,8 @@ EFFECTS = {
 TESTED_ELSEWHERE = {
     "files": "it needs files from a real server, as in test_database_files.py",
     "has_tls": "only the lab's Helm reads it, as in test_helm_upgrades.py",
+    "expected_restarts": "only a rehearsal sets it, as in test_omitted_workers.py",
+    "omitted_workers": "only a rehearsal sets it, as in test_omitted_workers.py",
     "time_scale": "it only sets the speed of real servers",
     "uncopied_problems": "only reports read it, as in test_uncopied_problems.py",
 }

@@ -20,6 +20,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import Verdict
 from harness.runbooks import reader
+from tests.support.views import healthy
 
 OLD_NODE = "kube-ovn-control-plane3"
 SPEC = ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1)
@@ -40,7 +41,7 @@ def test_fixed_plan_gives_same_run_as_named_procedure() -> None:
     fixed = replace(BY_NAME, request=PlanRequest.from_fixed_plan(plan_for_cluster(SPEC)))
     assert single_run.run(fixed).digest == single_run.run(BY_NAME).digest
     assert pickle.loads(pickle.dumps(fixed)) == fixed, "the case must be picklable for workers"
-    assert build_plan(fixed.request, None, None) is fixed.request.given  # type: ignore[arg-type]
+    assert build_plan(fixed.request, healthy().view(), None) is fixed.request.given
 
 
 def test_shell_script_commands_run_against_simulated_cluster() -> None:

@@ -252,19 +252,19 @@ def test_reports_count_failures_caused_by_faults_separately() -> None:
     report = "\n".join(detail_lines(result))
     assert Verdict.LAID.label in report
     assert f"9:during:wipe@{SECOND}" in report
-    assert numbers_in(describe_runs(result)) == [2, 1], "two runs, no failure, and one attributed to the fault"
+    assert numbers_in(describe_runs(result)) == [2], "two runs, and no failure"
     assert rehearsal_data(result)["laidToTheFault"][0]["count"] == 1
     assert receipt.build_receipt(REPLACE, "d", tally, 2, 2, "", ["wipe"])["ends"]["laid"] == 1
 
 
-def test_verdict_line_counts_both_failed_and_attributed_runs() -> None:
+def test_verdict_line_does_not_count_exempt_run_as_failed() -> None:
     tally, controls = RehearsalTally(), Controls(FakeControlRunner(MEMBER))
     for reasons in ((STALE_MEMBER,), ("nb has no leader",)):
         tally.add(
             controls.attribute_failure(summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER), reasons=reasons))
         )
     result = Rehearsal(REPLACE, "d", "here", ReplayArguments("x"), tally, 2, 1, 1.0, "", 2)
-    assert numbers_in(describe_runs(result))[-2:] == [1, 1], "one run failed, and one is attributed to the fault"
+    assert numbers_in(describe_runs(result)) == [2, 1], "two runs, of which only one failed"
 
 
 @pytest.mark.slow
