@@ -301,7 +301,7 @@ nightly_install() {
   stage "installation from the compiled wheel" ci/release/check-install.sh "${WHEEL:-$(echo $dist/*-manylinux*.whl)}"
 }
 
-# The smoke test runs on a system that has only busybox and the C library of CentOS 7.
+# The smoke test runs on a system that has only busybox and glibc 2.28.
 nightly_one_file() {
   has micromamba || { not_run "one-file build" "micromamba is not installed" && return; }
   system_packages && prepare "one-file build" ci/one-file/build.sh || return 0

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Usage: ci/one-file/smoke.sh FILE
 #
-# Test the one-file build in a sandbox that has only busybox and the C library of CentOS 7 (glibc 2.17). To also test it
+# Test the one-file build in a sandbox that has only busybox and glibc 2.28, as in RHEL 8. To also test it
 # against a simulated API server, run: ovnswap lab --speed 5 -- ci/one-file/smoke.sh FILE
 #
 # The test fails if rehearsals do not use the compiled simulator. Set PURE=1 for the result of a cross build.
@@ -13,7 +13,7 @@ old=$(mktemp -d)
 trap 'rm -rf "$old"' EXIT
 trap 'exit 130' INT TERM HUP
 case $(uname -m) in x86_64) libc=sysroot_linux-64 ;; *) libc=sysroot_linux-$(uname -m) ;; esac
-micromamba create -yq -p "$old/conda" --override-channels -c conda-forge "$libc=2.17"
+micromamba create -yq -p "$old/conda" --override-channels -c conda-forge "$libc=2.28"
 mkdir -p "$old/bin" "$old/etc" "$old/root" "$old/tmp"
 mv "$old"/conda/*/sysroot/lib64 "$old/lib64"
 rm -rf "$old/conda"

@@ -45,7 +45,7 @@ class OperatorLog:
         self.entries.append(entry)
 
     def record_state_before(self, change: ExecutorCall[Any]) -> None:
-        """Record the cluster's state if the properties judge ``change`` by it, because it may affect a member."""
+        """Record the cluster's state if ``change`` may affect a member, because the property checks then need it."""
         is_client_setting = change.method_name == "set_env" and CENTRAL not in change.arguments[:2]
         if not (is_client_setting or change.method_name in ("annotate_pod", "patch_rollout", "pause")):
             self.record(self.inner.view())
