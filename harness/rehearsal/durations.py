@@ -33,6 +33,7 @@ class Durations:
         longest_stalls: The longest write stall in nb and in sb.
         sizes: The database sizes that were simulated, or None if they are small or unknown.
         switches: The restarts of the ovs-ovn pods. They are forecast even if the plan cannot be simulated.
+        is_for_script: Whether the results are shown for ``plan.sh``, whose own stalls were not measured.
     """
 
     seconds: tuple[float, ...] = ()
@@ -41,6 +42,7 @@ class Durations:
     longest_stalls: tuple[float, ...] = ()
     sizes: DatabaseSizes | None = None
     switches: SwitchForecast | None = field(default=None, compare=False)
+    is_for_script: bool = False
 
     @property
     def total(self) -> float:

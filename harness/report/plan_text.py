@@ -194,7 +194,10 @@ def header_lines(
             f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, durations.longest_stalls, strict=True)
         )
         basis = "simulated" if durations.sizes is None else f"simulated with {durations.sizes}"
-        lines += _labeled_lines("writes", f"pause for about {text} ({basis}; some runs and real clusters pause longer)")
+        pause = f"pause for about {text} ({basis}; some runs and real clusters pause longer)"
+        if durations.is_for_script:
+            pause = f"with ovnswap apply, they {pause}; rehearse this script to measure its own pauses"
+        lines += _labeled_lines("writes", pause)
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")
     if durations.switches is not None:

@@ -21,6 +21,7 @@ from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import run_gate
 from harness.gate.subject import subjects_from_file
 from harness.procedures import guarded
+from harness.runbooks.execution.exports.text import ExportedText
 from tests.support.cli import OLD_NODE, SIM, error_message, ovnswap
 from tests.support.gate import SINGLE_RUN
 from tests.support.released_files import RELEASED_DIR
@@ -131,6 +132,14 @@ def test_promised_stall_is_that_of_printed_commands(monkeypatch) -> None:
     runner, runbook = promised_stalls(*releases), promised_stalls(*releases, "-o", "md")
     assert max(runbook) > max(runner) + 2
     assert promised_stalls(*releases, "--commands") == runbook
+
+
+def test_script_attributes_stall_to_apply_and_is_not_executed(monkeypatch) -> None:
+    monkeypatch.setattr(ExportedText, "create_operator", lambda *_: pytest.fail("plan executed the script"))
+    script = ovnswap("plan", "remove", OLD_NODE, *SIM, "-o", "sh")
+    assert script.exit_code == ExitCode.OK, script.output
+    assert "# writes:  with ovnswap apply, they pause for about" in script.stdout
+    assert "writes:  pause for about" in ovnswap("plan", "remove", OLD_NODE, *SIM).stdout
 
 
 def test_no_stall_is_promised_if_commands_do_not_finish(monkeypatch) -> None:

@@ -179,12 +179,14 @@ def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: Cluste
 
 
 def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Durations:
-    """Simulate the plan. For a script or printed commands, the write stalls are those of that text."""
+    """Simulate the plan. An export must not promise the write stalls that only the runner achieves."""
     times = estimate_durations(new_plan, view)
-    if output_format not in ("sh", "md") or not times.longest_stalls:
-        return times
-    render = render_script if output_format == "sh" else render_runbook
-    return stalls.with_export_stalls(times, render(new_plan, new_plan.forecast(view), view), new_plan, view)
+    if output_format == "sh":
+        # Interpreting a script costs several times as much as planning, and its rehearsal is the next step anyway.
+        return replace(times, is_for_script=True)
+    if output_format == "md" and times.longest_stalls:
+        return stalls.with_export_stalls(times, render_runbook(new_plan, new_plan.forecast(view), view), new_plan, view)
+    return times
 
 
 def _export(

@@ -1,4 +1,4 @@
-"""Measure the write stall that an export may promise, by executing its own text in the simulator."""
+"""Measure the write stall that printed commands may promise, by executing their text in the simulator."""
 
 from __future__ import annotations
 
