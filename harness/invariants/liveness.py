@@ -167,6 +167,9 @@ class MembershipChangesFinish(Invariant):
                 for change, kind, host in _pending_changes(status):
                     key = database, node, change
                     since = self._since[key] = before.get(key, view.at)
+                    if self.context.is_rollout_foreign and host == self.context.leaves:
+                        # An installer has put a pod on the old node. Its time counts once the procedure acts again.
+                        since = self._since[key] = view.at
                     if view.at - max(since, self.context.faults_end_at) > MAX_MEMBERSHIP_CHANGE_SECONDS:
                         text = f"{database} server on {node} has been {change} for over ten minutes"
                         self.report_violation(text, database, symptom=Symptom.on(f"slow {kind}", node, host))

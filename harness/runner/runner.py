@@ -35,6 +35,7 @@ from harness.procedures.steps.warnings import receive_warnings
 from harness.runner.election_timers import TimerOverride
 from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
 from harness.runner.journal import Journal
+from harness.runner.resumed_rollout import ResumedRolloutGuard
 from harness.runner.start_guard import StartGuard, end_stall_before_stop
 from harness.runner.unlisted_leader import RevertGuard
 from harness.runner.unplanned_stops import RestartWatcher
@@ -210,6 +211,7 @@ class Runner:
         self._checks_ports = protected and plan.verb in MEMBERSHIP_VERBS
         self._port_guard = ClientPortGuard(self._executor, plan)
         self._lock_guard = LockGuard(executor)
+        self._rollout_guard = ResumedRolloutGuard(executor)
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -225,14 +227,18 @@ class Runner:
         if self._is_guarded_change and self._has_changed_cluster:
             self._lock_guard.check(view)
         if self._can_stop_for_revert:
-            self._revert_guard.check(view)
+            self._check_for_revert(view)
+
+    def _check_for_revert(self, view: ClusterView) -> None:
+        self._rollout_guard.check(view)  # The rollout comes first, because it may be about to delete the next pod.
+        self._revert_guard.check(view)
 
     def _on_action_wait(self, condition: str) -> None:
         self._report_action(condition)
         # This step polls only the workload's status, so the guard needs a view of its own.
         is_awaiting_rollout = self._watched is not None and isinstance(self._watched[1], RolloutStatus)
         if condition and is_awaiting_rollout and self._can_stop_for_revert:
-            self._revert_guard.check(self._executor.inner.view())
+            self._check_for_revert(self._executor.inner.view())
 
     @property
     def _can_stop_for_revert(self) -> bool:
@@ -369,6 +375,7 @@ class Runner:
             self._initial_pause = PauseRollout(CENTRAL) if _is_paused_or_delayed(view) else None
             self._timers.adopt(view)
         self._rebuild_guard.check_before(step, view)
+        self._rollout_guard.start_step(step, view)
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -379,6 +386,8 @@ class Runner:
         restarts = RestartWatcher(self._executor, view)
         self._watched = number, step, restarts
         try:
+            if self._can_stop_for_revert:
+                self._rollout_guard.check(view)
             if self._is_guarded_change and not step.read_only:
                 view = self._timers.raise_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))

@@ -189,6 +189,18 @@ def stay_joining() -> list[str]:
     return run.messages
 
 
+@pytest.mark.parametrize(("is_foreign", "is_old_node"), [(True, True), (True, False), (False, True)])
+def test_slow_join_is_exempt_only_if_installer_started_it_on_old_node(is_foreign: bool, is_old_node: bool) -> None:
+    run = RunBuilder()
+    cluster = healthy(3).tell(Database.NB, THIRD, status="joining cluster")
+    run.monitor.context.leaves = cluster.view().node(THIRD if is_old_node else FIRST).address
+    run.monitor.context.is_rollout_foreign = is_foreign
+    for cluster.at in (0.0, 300.0, 700.0):
+        run.observe(cluster)
+    is_reported = any(violation.invariant == "L3" for violation in run.monitor.violations)
+    assert is_reported is not (is_foreign and is_old_node)
+
+
 def stall_after_last_fault() -> list[str]:
     run = RunBuilder()
     run.monitor.context.disturbed = 5.0

@@ -16,6 +16,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_cases import list_steps
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.single_run import RunSummary
+from harness.runner.resumed_rollout import ResumedRolloutGuard
 from tests.support.messages import mentions
 from tests.support.views import names_of
 
@@ -28,6 +29,12 @@ run_once = cache(single_run.run)
 def reinstall_before_last(kind: type[steps.Step]) -> Case:
     number = max(number for number, step in enumerate(list_steps(ADD), 1) if isinstance(step, kind))
     return replace(ADD, planned_faults=(PlannedFault(number, Position.BEFORE, "reinstall"),))
+
+
+@pytest.fixture(autouse=True)
+def miss_revert(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the installer's rollout continue, as it does if the run notices it too late."""
+    monkeypatch.setattr(ResumedRolloutGuard, "check", lambda *_: None)
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from harness.procedures.steps.leadership import find_leader_hosts
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.replay import replay_case
 from harness.rehearsal.single_run import Verdict
+from harness.runner.resumed_rollout import ResumedRolloutGuard
 from harness.runner.unlisted_leader import RevertGuard, UnlistedLeaderLog
 from tests.support.views import healthy
 
@@ -78,7 +79,8 @@ def test_log_records_only_periods_without_listed_leader() -> None:
         (PlanRequest("guarded", "add", NEW), "14:before:helm"),  # The new node is elected after the step has failed.
     ],
 )
-def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault: str) -> None:
+def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault: str, monkeypatch) -> None:
+    monkeypatch.setattr(ResumedRolloutGuard, "check", lambda *_: None)  # That guard would stop the run first.
     spec = ClusterSpec(members=3, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5.4"))
     run = replay_case(Case(replace(request_, fewest_restarts=True), spec, planned_faults=(PlannedFault.parse(fault),)))
     assert (run.verdict, run.ends[0]) == (Verdict.DONE, "stopped")
