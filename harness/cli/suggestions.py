@@ -19,7 +19,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from harness.util.quoting import quote_path, word
+from harness.util.quoting import clean, quote_path, word
 lazy from harness.cli.options.values import ClusterOptions
 lazy from harness.cluster.installers import CONTEXT_OPTION
 lazy from harness.cluster.preflight import Check
@@ -92,6 +92,16 @@ def _list_helm_arguments(options: ClusterOptions) -> list[str]:
         return []
     kubeconfig = ["--kubeconfig", str(options.kubeconfig)] if options.kubeconfig else []
     return ["--kube-context", options.kube_context, *kubeconfig]
+
+
+def name_input_file(path: str) -> str:
+    """Return the argument with which a suggested command reads ``path`` again.
+
+    The result is the placeholder FILE for standard input, and for a name that a message cannot show exactly.
+    """
+    if path == "-" or clean(path) != path:
+        return "FILE"
+    return f"./{path}" if path.startswith("-") else path  # The command would take that name for an option.
 
 
 def set_current_cluster(cluster: ClusterArguments) -> None:

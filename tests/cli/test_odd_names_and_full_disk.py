@@ -6,6 +6,7 @@ import errno
 import json
 import os
 import re
+import shlex
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -24,6 +25,7 @@ from harness.report.plan_changes import Change, change_lines
 from tests.support.cli import OLD_NODE, PAGE, SIM, TEXT, error_message, ovnswap
 from tests.support.full_disk import full_disk
 from tests.support.messages import mentions
+from tests.support.paths import TRANSCRIPTS_DIR
 
 pytestmark = pytest.mark.slow
 
@@ -175,3 +177,23 @@ def test_full_disk_is_reported_and_leaves_no_broken_file(command: tuple[str, ...
     assert "None" not in error_message(result)
     files = {path.name: path.read_text() for path in work.rglob("*") if path.is_file() and path.name != "bounce.sh"}
     assert files == {"old.txt": "old"}
+
+
+def suggest_plan(name: str) -> list[str]:
+    """Save a cluster file as ``name``, and return the arguments of the plan that ``status`` suggests for it."""
+    shutil.copy(TRANSCRIPTS_DIR / "clusters" / "version-1.txt", f"./{name}")
+    line = next(line for line in ovnswap("status", "--", name).stdout.splitlines() if line.startswith("next:"))
+    return shlex.split(line)[2:]
+
+
+@pytest.mark.parametrize("name", ["-cluster.txt", "Zoë's cluster.txt"])
+def test_suggested_command_reads_same_file(name: str) -> None:
+    arguments = suggest_plan(name)
+    node = json.loads(ovnswap("status", arguments[-1], "-o", "json").stdout)["databases"][0]["leader"]
+    result = ovnswap(*(node if argument == "NODE" else argument for argument in arguments))
+    assert result.exit_code == ExitCode.OK, result.output
+
+
+@pytest.mark.parametrize("name", ["two\nlines.txt", "two  spaces.txt", os.fsdecode(b"k\xf6ln.txt")], ids=ascii)
+def test_suggested_command_has_placeholder_if_name_cannot_be_printed(name: str) -> None:
+    assert suggest_plan(name) == ["plan", "remove", "NODE", "FILE"]

@@ -164,7 +164,7 @@ class ClusterSource:
             return [word for name, item in pairs for word in (_flag_for_parameter(name), str(item))]
 
         paths = filter(None, (*self.files, options.pods, *options.status_files, options.nodes))
-        files = ["FILE" if path == "-" else path for path in paths]
+        files = [suggestions.name_input_file(path) for path in paths]
         text = [*given("node_ips", "namespace", "kubernetes", "kube_ovn"), *files]
         if self.backend is None:
             unnamed = suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME"))
