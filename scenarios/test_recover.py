@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import DATABASES, Database
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.recover import recover
 from harness.procedures.request import PlanRequest
@@ -28,6 +29,24 @@ FAILURES = {
     "nb-alone": (("nb-deleted", SECOND), ("nb-deleted", THIRD)),
     "sb-alone": (("sb-deleted", SECOND), ("sb-deleted", THIRD)),
 }
+
+
+@pytest.mark.ovn(backends=["sim", "ovsdb"])
+def test_client_from_before_outage_reads_recovered_sb(ovn: support.ClusterFactory) -> None:
+    """The client rejects the shorter log of the new cluster until the plan runs ``sb-cluster-state-reset``."""
+    executor = support.cluster(ovn, 3)
+    client = executor.client()
+    client.start()
+    executor.wait(lambda: len(client.history().acknowledged(Database.SB)) > 120, 600, "a long log")
+    lost_nodes = support.labelled_nodes(executor)[1:]
+    assert executor.inject(Fault(FaultKind.NODE_DOWN, lost_nodes))
+    executor.sleep(60.0)  # Kubernetes needs this long to mark the nodes NotReady.
+    old_rows = client.history().acknowledged(Database.NB)
+    support.Runner(executor, recover(executor.view(), lost_nodes, "", executor.files)).run()
+    row = client.history().acknowledged(Database.NB)[-1]
+    assert row not in old_rows
+    executor.wait(lambda: row in client.history().acknowledged(Database.SB), 30, "the last row to be read in sb")
+    assert client.stop().regressions == ()
 
 
 @pytest.mark.parametrize("what", support.mainly("disks", FAILURES))

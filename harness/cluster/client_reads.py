@@ -34,6 +34,10 @@ class MonotonicReads:
         """Check whether a server at ``index`` is recent enough to read from."""
         return index >= self.index
 
+    def reset(self) -> None:
+        """Forget the earlier reads, as ``sb-cluster-state-reset`` does. The regressions so far are kept."""
+        self.index, self._rows = 0, ()
+
     def record_read(self, rows: Sequence[str], index: int, at: float) -> None:
         """Record that the client read all ``rows`` at the time ``at``, from a server whose log index was ``index``."""
         before, last = self._rows, self._at

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import product
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
@@ -35,6 +35,13 @@ from harness.executors.base import ClusterExecutor, ObjectSnapshot
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
 from harness.executors.call_reports import enable_call_reports
 from harness.executors.switch_watch import SwitchWatch
+
+
+class LabClient(Client, Protocol):
+    """A lab's test client, which reads sb in place of ovn-controller."""
+
+    def reset_cluster_state(self) -> None:
+        """Accept sb's servers again, although the log of a new cluster is shorter than the previous one."""
 
 
 class LocalObjects:
@@ -81,7 +88,7 @@ R = TypeVar("R", bound=BaseRuntime[Any, Any])
 class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
-    _client: Client
+    _client: LabClient
 
     def __init__(self, spec: ClusterSpec, kube: Cluster, machines: R) -> None:
         enable_call_reports(type(self))
@@ -189,7 +196,8 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     # -- act ----------------------------------------------------------------------------------------------------
 
     def reset_agents(self) -> Reply:
-        return Reply(0, "")  # These backends do not run ovn-controller.
+        self._client.reset_cluster_state()
+        return Reply(0, "")
 
     def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
         with self.guard():

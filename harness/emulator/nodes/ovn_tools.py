@@ -364,6 +364,7 @@ class OvnTools:
             reply = self._cluster.control_northd(self._machine.name, *args)
             return call.write_lines(reply.text.splitlines()) if reply.ok else call.fail(reply.text)
         if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
+            self._cluster.reset_agents()
             return 0
         if not target and args == ["version"]:
             return call.write_lines([f"ovs-vswitchd (Open vSwitch) {self._format_ovs_release()}"])

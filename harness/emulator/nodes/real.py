@@ -17,7 +17,7 @@ from harness.shell.errors import Unknown
 from harness.shell.filesystem import DEFAULT_DIRECTORIES, RUN_DIRECTORY, FileContent, FileTree, NoFile, as_bytes
 from harness.shell.interpreter import ProgramCall, ShellProgram, Sleep
 
-PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
+PROGRAMS = ("ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
 FORWARDED_VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
 """The environment variables that are passed from the container to these programs."""
 
@@ -117,8 +117,15 @@ class RealNodes:
         emulated = {
             "ovsdb-server": partial(_run_detached_server, host),
             "ovs-vsctl": partial(vsctl, self._cluster.kube, node),
+            **dict.fromkeys(("ovn-appctl", "ovs-appctl"), partial(self._run_appctl, host)),
         }
         return {**dict.fromkeys(PROGRAMS, partial(_run_program, host)), **emulated}
+
+    async def _run_appctl(self, host: ProcessMachine, call: ProgramCall) -> int:
+        if call.words == CLUSTER_STATE_RESET_ARGUMENTS:  # The lab's client stands in for ovn-controller.
+            self._cluster.reset_agents()
+            return 0
+        return await _run_program(host, call)
 
 
 async def _run_detached_server(host: ProcessMachine, call: ProgramCall) -> int:
@@ -181,8 +188,6 @@ def _start_program(
 
 async def _run_program(host: ProcessMachine, call: ProgramCall) -> int:
     """Run a program to completion, and translate host paths in its output back to container paths."""
-    if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
-        return 0
     stdin_data = await call.streams.read() if "restore" in call.words else b""  # Only restore reads standard input.
     # ovsdb-client cannot restore from a pipe, so the lab must not turn a pipe into a file.
     is_piped = bool(stdin_data) and not call.is_input_seekable

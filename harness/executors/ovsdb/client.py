@@ -173,6 +173,10 @@ class ProcessClient:
     def write_now(self) -> None:
         """Do nothing, because this client sends a real write every second."""
 
+    def reset_cluster_state(self) -> None:
+        with self._lock:
+            self._reads[Database.SB].reset()
+
     def history(self) -> History:
         with self._lock:
             writes = [*self._nb.values(), *self._sb.values()]

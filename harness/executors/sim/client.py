@@ -144,6 +144,9 @@ class SimulatedClient:
     def write_now(self) -> None:
         self._skips_when_idle = False
 
+    def reset_cluster_state(self) -> None:
+        self._reads[Database.SB].reset()
+
     def stop(self) -> History:
         if self._running:
             self._running = False
