@@ -157,6 +157,16 @@ def describe_hazards(rows: Sequence[StepForecast], step_numbers: Sequence[int] =
     return sentences
 
 
+def _describe_stalls(durations: Durations) -> str:
+    stalls = zip(DATABASES, durations.longest_stalls, strict=True)
+    text = " and ".join(f"{seconds:.0f} s in {database}" for database, seconds in stalls)
+    basis = "simulated" if durations.sizes is None else f"simulated with {durations.sizes}"
+    pause = f"pause for about {text} ({basis}; some runs and real clusters pause longer)"
+    if durations.is_for_script:
+        return f"with ovnswap apply, they {pause}; rehearse this script to measure its own pauses"
+    return pause
+
+
 def header_lines(
     plan: Plan,
     rows: tuple[StepForecast, ...],
@@ -190,14 +200,7 @@ def header_lines(
     elif durations.unavailable_reason:
         lines += _labeled_lines("time", f"unknown: {durations.unavailable_reason}")
     if durations.longest_stalls:
-        text = " and ".join(
-            f"{seconds:.0f} s in {db}" for db, seconds in zip(DATABASES, durations.longest_stalls, strict=True)
-        )
-        basis = "simulated" if durations.sizes is None else f"simulated with {durations.sizes}"
-        pause = f"pause for about {text} ({basis}; some runs and real clusters pause longer)"
-        if durations.is_for_script:
-            pause = f"with ovnswap apply, they {pause}; rehearse this script to measure its own pauses"
-        lines += _labeled_lines("writes", pause)
+        lines += _labeled_lines("writes", _describe_stalls(durations))
         if any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in plan.steps):
             lines += _labeled_lines("pods", f"new pods wait for an address while {CONTROLLER} restarts")
     if durations.switches is not None:
