@@ -45,7 +45,7 @@ lazy from harness.rehearsal.campaign import Rehearsal
 lazy from harness.runner import run
 lazy from harness.tape import Tape
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 __all__ = [
     "BackupResult",

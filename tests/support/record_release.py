@@ -76,7 +76,7 @@ def record(commit: str, scratch: Path, target: Path) -> None:
     if "restore" in plans:
         write_backup(target / "nb.backup", scratch)
     environment = {**os.environ, "PYTHONPATH": str(scratch), "XDG_STATE_HOME": str(scratch / "state")}
-    environment["LOGNAME"] = "operator"
+    environment |= {"LOGNAME": "operator", "PYTHONDONTWRITEBYTECODE": "1"}
     command = [sys.executable, "-c", SAVE_PLANS]
     subprocess.run(command, cwd=target, env=environment, input=json.dumps(plans), text=True, check=True)
     command = [sys.executable, "-P", str(ROOT / "tests" / "support" / "write_stored_files.py")]

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import re
 import socket
 from collections.abc import Iterator
 from contextlib import chdir, closing, contextmanager
@@ -19,6 +18,7 @@ import pytest
 from harness import executors
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
+from harness.errors import ExitCode
 from harness.procedures.plan import load
 from harness.procedures.steps import Backup
 from tests.support.cli import ovnswap
@@ -33,6 +33,17 @@ INTERRUPTED_RUNS = {"replace": ("replace", OLD_NODE, "--with", SPARE), "reconcil
 """The arguments of each run that is killed between the kicks from nb and sb."""
 GATE = ("gate", "changed.json", "--against", "base.json", "--runs", "1", "--replays", "0", "--jobs", "1", "-o", "json")
 """The command that compares the two plans in the recorded project."""
+OWN_PROCEDURE = """\
+from harness import MemberChange
+from harness.procedures.steps import Sleep
+
+
+def remove(view, name, options):
+    change = MemberChange(view, old=name, options=options)
+    blocks = change.remove_member(), change.restart_central(), change.update_clients(), change.finish()
+    return change.plan(change.start(), Sleep(1), *blocks)
+"""
+OWN_OPTIONS = ("--procedure", "stored_procedure:remove", "--yes")
 
 
 def run(*arguments: str, exit_code: int = 0) -> str:
@@ -77,6 +88,20 @@ def write_runs() -> None:
         write_lease(operators, operators.state / "lease.json")
 
 
+def write_resumed_run() -> None:
+    """Write a user's procedure, and the Lease and run directories of a change that was stopped twice."""
+    Path("stored_procedure.py").write_text(OWN_PROCEDURE, encoding="utf-8")
+    with open_cluster(Path("runs", "resumed")) as operators:
+        stop_own_procedure(operators)
+        write_lease(operators, operators.state / "lease.json")
+
+
+def stop_own_procedure(operators: Operators) -> None:
+    for arguments in (("apply", "remove", OLD_NODE, "--until", "6"), ("resume", "--until", "9")):
+        result = operators.type(*arguments, *OWN_OPTIONS)
+        assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
+
+
 def write_backups() -> None:
     with TemporaryDirectory() as state, open_cluster(Path(state)) as operators:
         client = operators.lab.client()  # ovnswap refuses to back up an empty database.
@@ -104,6 +129,13 @@ def write_rehearsals() -> None:
     run("rehearse", "remove", OLD_NODE, "--replay-schedule", "tape/1; pct3 7", "-o", "json", "-f", "replay.json")
 
 
+def write_replays() -> None:
+    """Write the file from which ``ovnswap replay`` repeats a failed run of the gate."""
+    with TemporaryDirectory() as report:
+        run("gate", "documented-remove.json", *GATE[4:], "--report", report, exit_code=1)
+        Path("replays.json").write_bytes(Path(report, "replays.json").read_bytes())
+
+
 def write_project() -> None:
     """Write ``ovnswap.toml``, and an approval for a plan that has lost its backups."""
     with TemporaryDirectory() as scratch:
@@ -116,17 +148,17 @@ def write_project() -> None:
         base = load(Path("base.json").read_text(encoding="utf-8"))
         changed = replace(base, steps=tuple(step for step in base.steps if not isinstance(step, Backup)))
         Path("changed.json").write_text(json.dumps(changed.as_dict(), indent=1), encoding="utf-8")
-        digest = json.loads(run(*GATE, exit_code=1))["subjects"][0]["pullRequest"]["approvalDigest"]
+        digest = json.loads(run(*GATE, exit_code=1))["subjects"][0]["against"]["approvalDigest"]
         Path("gate-approvals.txt").write_text(f"{digest} reviewed\n", encoding="utf-8")
         run(*GATE)
-    # Projects that were created before this key existed lack it.
-    Path("without-applies-to.toml").write_text(re.sub(r"(?m)^applies-to.*\n", "", config), encoding="utf-8")
 
 
 if __name__ == "__main__":
     socket.gethostname = lambda: "operator-laptop"
     write_project()
     write_runs()
+    write_resumed_run()
     write_backups()
     write_cluster_file()
     write_rehearsals()
+    write_replays()
