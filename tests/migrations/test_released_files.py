@@ -19,16 +19,26 @@ from tests.support.cli import ovnswap
 from tests.support.operations.operators import LEASE, Operators
 from tests.support.released_files import RELEASED_DIR, read_archive
 from tests.support.releases import RELEASES, SAVED
-from tests.support.write_stored_files import GATE, INTERRUPTED_RUNS, OLD_NODE, interrupt_run, open_cluster
+from tests.support.write_stored_files import (
+    GATE,
+    INTERRUPTED_RUNS,
+    OLD_NODE,
+    OWN_OPTIONS,
+    interrupt_run,
+    open_cluster,
+    stop_own_procedure,
+)
 
-COMPLETE_RELEASES = RELEASES[RELEASES.index("9cfdd15a") :]
+RELEASE_0_9 = "9cfdd15a"
+COMPLETE_RELEASES = RELEASES[RELEASES.index(RELEASE_0_9) :]
 """The releases whose archive has every kind of file. The earlier ones have plans, exports, a journal and a corpus."""
+SINCE_0_10 = pytest.mark.parametrize("files", COMPLETE_RELEASES[1:], indirect=True)
 
 
 @pytest.fixture(params=COMPLETE_RELEASES)
 def files(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Copy a release's files to the working directory, from which the paths in its records start."""
-    directory = shutil.copytree(RELEASED_DIR / request.param, tmp_path / "files")
+    directory = shutil.copytree(RELEASED_DIR / request.param, tmp_path / request.param)
     monkeypatch.chdir(directory)
     return directory
 
@@ -137,7 +147,9 @@ def test_run_record_survives_rewriting_of_lease(files: Path, name: str) -> None:
     (record,) = run_record.load(text)
     assert (record.unknown_fields, record.reconcile) == ({}, name == "reconcile")
     (stored,) = json.loads(text)
-    assert json.loads(run_record.dump([record])) == [stored | {"fewest_restarts": True}]
+    # A run of 0.9.0 must keep that release's order.
+    migrated = {"fewest_restarts": True} if files.name == RELEASE_0_9 else {}
+    assert json.loads(run_record.dump([record])) == [stored | migrated]
 
 
 @pytest.mark.parametrize("name", [*INTERRUPTED_RUNS, "finished"])
@@ -182,7 +194,48 @@ def test_interrupted_run_resumes(files: Path, name: str, members: list[int]) -> 
     assert runs[0].host == "operator-laptop"
 
 
-@pytest.mark.parametrize("name", ["project/ovnswap.toml", "without-applies-to.toml"])
+@SINCE_0_10
+def test_records_of_resumed_procedure_open_whole(files: Path) -> None:
+    state = files / "runs" / "resumed"
+    text = read_json(state / "lease.json")["metadata"]["annotations"][run_record.ANNOTATION]
+    records = run_record.load(text)
+    assert [record.unknown_fields for record in records] == [{}, {}]
+    assert json.loads(run_record.dump(records)) == json.loads(text)
+    paths = list(state.glob("ovnswap/*/journal.jsonl"))
+    assert len(paths) == 2
+    for path in paths:
+        stored = [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
+        assert find_lost(stored, journal.read(path)[0]) == []
+        assert find_lost_in_plan(json.dumps(next(event["plan"] for event in stored if event["event"] == "run"))) == []
+
+
+@SINCE_0_10
+@pytest.mark.slow
+def test_stopped_procedure_resumes_as_itself(files: Path) -> None:
+    stored = read_json(files / "runs" / "resumed" / "lease.json")["metadata"]["annotations"]
+    with open_cluster(files / "repeated") as operators:
+        stop_own_procedure(operators)
+        operators.lab.kube.store.patch(*LEASE, {"metadata": {"annotations": stored}})
+        result = operators.type("resume", *OWN_OPTIONS)
+        assert result.exit_code == ExitCode.OK, result.output
+        runs = run_record.load(operators.lab.kube.store.get(*LEASE)["metadata"]["annotations"][run_record.ANNOTATION])
+    assert runs[0].host == "operator-laptop"
+    assert (runs[-1].state, runs[-1].procedure) == (run_record.DONE, "stored_procedure:remove")
+
+
+@SINCE_0_10
+@pytest.mark.slow
+def test_stored_failure_fails_again_in_replay(files: Path) -> None:
+    (run, *_) = read_json(files / "replays.json")["runs"]
+    result = ovnswap("replay", run["id"], "--report", str(files))
+    assert result.exit_code == ExitCode.FAILED, result.output
+
+
+@pytest.mark.parametrize(
+    ("files", "name"),
+    [*((release, "project/ovnswap.toml") for release in COMPLETE_RELEASES), (RELEASE_0_9, "without-applies-to.toml")],
+    indirect=["files"],
+)
 def test_project_file_states_cluster(files: Path, name: str) -> None:
     shutil.copy(files / name, "ovnswap.toml")
     result = ovnswap("plan", "remove", OLD_NODE, "--backend", "sim", "-o", "json")

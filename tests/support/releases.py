@@ -40,6 +40,7 @@ PLANS = {
     "9e01bee8": {},
     "60444799": {},
     "9cfdd15a": {},
+    "892d0c0a": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
