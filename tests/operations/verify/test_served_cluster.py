@@ -336,7 +336,8 @@ def test_replaced_member_may_be_deleted_only_while_nb_has_ports(start, state, mo
     assert check_deletion(operators, B) == (3, "refused"), "one new port does not show that nb has its data"
 
     assert all(ports._synchronize(name) for name in ports.pods)
-    assert check_deletion(operators, B) == (0, "warn")
+    # The cluster IDs have changed since the replacement, so the run's record says nothing about unlisted files.
+    assert check_deletion(operators, B) == ((0, "warn") if state == "lists renamed files" else (3, "refused"))
 
 
 def test_replaced_member_may_not_be_deleted_if_nb_does_not_respond(start):
@@ -355,7 +356,8 @@ def test_deletion_check_reports_that_pods_were_not_listed(start, monkeypatch, is
     deny_pod_list(monkeypatch)
     code, checks = run(operators, "check", "stop", B, "--permanent")
     assert code == (3 if is_nb_empty else 0)
-    assert "ovnswap-ports" in checks["LAST-COPY"]["seen"]
+    # New cluster IDs are reason enough to refuse the deletion of a former member.
+    assert ("has run ovn-central" if is_nb_empty else "ovnswap-ports") in checks["LAST-COPY"]["seen"]
     assert check_deletion(operators, ports.lab.spec.node_names()[-1])[0] == code
 
 
