@@ -94,7 +94,8 @@ def test_script_records_its_progress_in_cluster(tmp_path: Path, monkeypatch: pyt
     assert states[-1].startswith("done 25/25 ")
     rolling = run_lists[states.index("running 8/25 roll pod 1 of 3")]
     monkeypatch.setattr(lease, "read_holder_and_runs", lambda _api, _namespace: (None, rolling))
-    change = unfinished_change(SimpleNamespace(api=None, installation=SimpleNamespace(namespace="")), lab.view())
+    executor = SimpleNamespace(api=None, installation=SimpleNamespace(namespace=""), files=lab.files)
+    change = unfinished_change(executor, lab.view())
     assert change.live, "status should not suggest resuming a script that is still running"
     assert change.seen.startswith(f"remove {node}, run {rolling[-1].run_id} by ")
     assert "since 20" in change.seen
