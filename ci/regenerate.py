@@ -27,7 +27,7 @@ REWRITING_TESTS = (
     "tests/procedures/test_decisions.py::test_decisions_match_golden_table",
     "tests/procedures/test_documented.py::test_documented_plan_matches_golden_file",
     "tests/procedures/test_guarded.py::test_guarded_plan_matches_golden_file",
-    "tests/rehearsal/test_recovery_comparison.py::test_readme_table_matches_rehearsed_recoveries",
+    "tests/rehearsal/test_recovery_comparison.py::test_evidence_table_matches_rehearsed_recoveries",
     "tests/operations/test_command_snapshots.py",
     "tests/repository/test_doc_examples.py::test_console_examples_print_documented_output[docs/quickstart.md]",
     "tests/repository/test_doc_examples.py::test_console_examples_print_documented_output[docs/tutorial.md]",

@@ -43,3 +43,9 @@ def test_regenerate_runs_every_test_file_that_rewrites_output() -> None:
     rewrites = re.compile(r"(?m)\bgolden\.check\(|^from tests\.support\.golden import .*\b(check|REWRITE)\b")
     files = {path for path in (ROOT / "tests").rglob("test_*.py") if rewrites.search(path.read_text("utf-8"))}
     assert files == {ROOT / test.partition("::")[0] for test in REWRITING_TESTS}
+
+
+@pytest.mark.parametrize("test", [test for test in REWRITING_TESTS if "::" in test])
+def test_regenerate_names_existing_test_function(test: str) -> None:
+    path, _, function = test.partition("[")[0].partition("::")
+    assert f"def {function}(" in (ROOT / path).read_text("utf-8")
