@@ -346,6 +346,23 @@ def lose_new_member(lab, is_exempt):
     return violated
 
 
+def join_old_node_slowly(lab, is_exempt):
+    """The servers on the old node cannot reach the others. Without the exemption, the procedure has started them."""
+    plan = replace(procedures.guarded.remove(lab.cluster.view(), C), steps=(steps.Sleep(700),))
+    assert scenario.kick(lab.cluster, C, DATABASES)
+    lab.cluster.sleep(10)
+    with ObservedBlock(lab.cluster, plan, settle=False, own=()) as run:
+        lab.inject(FaultKind.PARTITION, C)
+        with lab.as_automation(run):
+            lab.cluster.remove_directory(C)
+            lab.delete_pod_on(C)
+        context = run._session.observer.monitor.context
+        if is_exempt:
+            context.record_foreign_rollout(lab.cluster.now())
+        run.run(plan)
+    return list_violated_during_run(run.outcome)
+
+
 def leave_change_to_others(lab, is_exempt):
     plan = replace(procedures.guarded.remove(lab.cluster.view(), C), steps=(steps.Sleep(15),))
     with ObservedBlock(lab.cluster, plan, settle=False, own=()) as run:
@@ -472,6 +489,7 @@ ROWS = (
     ),
     Row("P5", "NotReady", pin_context("gated", bool), {"unreachable node": ("P5", leave_files_on_unreachable_node)}),
     Row("P7", "three minutes", pin_context("has_recent_fault", bool), {"lost voter": ("P7", lose_new_member)}),
+    Row("L3", "installer", pin_context("is_rollout_foreign", bool), {"slow join": ("L3", join_old_node_slowly)}),
     Row(
         "P12",
         "Other actors",
