@@ -410,7 +410,14 @@ MUTATING_COMMANDS = (
     *("DELETE /api/v1/namespaces/a", "PATCH /apis/b/c", "systemctl stop a", "systemctl show-a", "crictl stopp get"),
     *("ovn-nbctl set NB_Global . a=show", "ovn-nbctl --if-exists lsp-del list", "ovs-vsctl list a -- del-br b"),
     *("ovs-appctl fdb/flush", "ip link set eth0 down", "ip addr add 10.0.0.1 dev eth0", "sed -i s/a/b/ ls", "reboot"),
+    "ovn-appctl -t ovn-northd stopwatch/reset",
 )
+
+
+def test_unsupported_query_of_appctl_target_is_not_a_change() -> None:
+    """The write probe of ``apply`` sends this query, which must not make a practice session inconclusive."""
+    request = RecordedRequest(0.0, "ovn-appctl -t ovn-northd stopwatch/show ovn-northd-loop: not supported", "")
+    assert not assess_unsupported(request, (), shell=False).changes
 
 
 @pytest.mark.parametrize("what", MUTATING_COMMANDS)

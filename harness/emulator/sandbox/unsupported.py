@@ -23,7 +23,7 @@ _READ_ONLY_PATTERN = re.compile(
     r"|ko (diagnose|trace|tcpdump|log|env-check))(?![\w-])"
     r"|(systemctl|service) (status|is-\S+|show|cat|list-\S+)(?![\w-])"
     r"|(crictl|ctr|docker|nerdctl|podman) (ps|pods|images|inspect\S*|logs|stats|info|version)(?![\w-])"
-    r"|ov[sn]-\w*ctl( --?\S+)* (\S+/)?(show|get|list|find|status|version|\S+-list)(?![\w-])(?!.* -- )"
+    r"|ov[sn]-\w*ctl( -t \S+| --?\S+)* (\S+/)?(show|get|list|find|status|version|\S+-list)(?![\w-])(?!.* -- )"
     r"|ip( -\S+)* (a|addr|address|l|link|r|route)( show\b.*|:|$)"
     r"|(ls|cat|df|du|ps|free|uname|hostname|head|tail|wc|stat|id|uptime|dmesg|ss|netstat|ping|dig|nslookup"
     r"|journalctl|pgrep|pidof)[ :]"
