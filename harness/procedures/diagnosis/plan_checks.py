@@ -519,8 +519,7 @@ def check_restart_quorum(view: ClusterView, members_after: int, accept_stall: bo
     why = "each restart loses quorum, so writes stop for about a minute in total"
     if accept_stall:
         return [Check("Q-ROLL", WARN, seen, why)]
-    todo = (
-        "replace the node instead (ovnswap plan replace NODE --with SPARE), "
-        "or accept the interruption with --accept-stall"
-    )
+    todo = "accept the interruption with --accept-stall"
+    if members_after <= len(view.node_ips):  # A replacement is no alternative to an addition.
+        todo = f"replace the node instead (ovnswap plan replace NODE --with SPARE), or {todo}"
     return [Check("Q-ROLL", REFUSED, seen, why, todo)]
