@@ -163,7 +163,7 @@ def _describe_stalls(durations: Durations) -> str:
     basis = "simulated" if durations.sizes is None else f"simulated with {durations.sizes}"
     pause = f"pause for about {text} ({basis}; some runs and real clusters pause longer)"
     if durations.is_for_script:
-        return f"with ovnswap apply, they {pause}; rehearse this script to measure its own pauses"
+        return f"with ovnswap apply, they {pause}; to measure this script, rehearse it with --no-faults"
     return pause
 
 
