@@ -333,3 +333,10 @@ def test_pod_that_was_never_ready_counts_as_starting_only_if_recently_created(ag
     assert mentions(unresponsive.todo, "kubectl get pod -n kube-system -w") is is_fresh
     assert mentions(unresponsive.todo, 6643) is not is_fresh, "otherwise the advice is to check the Raft port"
     assert bool(plan_checks.check_old_node_starting(view, ("172.18.0.3",), cluster.node(B))) is is_fresh
+
+
+@pytest.mark.parametrize(("members", "suggests_replacement"), [(3, True), (1, False)], ids=["removal", "addition"])
+def test_restart_check_suggests_replacement_only_instead_of_removal(members: int, suggests_replacement: bool) -> None:
+    (check,) = plan_checks.check_restart_quorum(healthy(members).view(), 2, accept_stall=False)
+    assert "--accept-stall" in check.todo
+    assert ("plan replace" in check.todo) is suggests_replacement
