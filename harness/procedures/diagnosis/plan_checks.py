@@ -520,6 +520,6 @@ def check_restart_quorum(view: ClusterView, members_after: int, accept_stall: bo
     if accept_stall:
         return [Check("Q-ROLL", WARN, seen, why)]
     todo = "accept the interruption with --accept-stall"
-    if members_after <= len(view.node_ips):  # A replacement is no alternative to an addition.
+    if members_after <= len(view.node_ips):  # A replacement does not help a user who needs more members.
         todo = f"replace the node instead (ovnswap plan replace NODE --with SPARE), or {todo}"
     return [Check("Q-ROLL", REFUSED, seen, why, todo)]
