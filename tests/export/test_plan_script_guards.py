@@ -58,9 +58,9 @@ def run_single_step(lab: Lab, path: Path, step: Step) -> tuple[int, str]:
 class Change:
     """A plan that the runner has applied up to the first step of the type ``kind``."""
 
-    def __init__(self, lab: Lab, request: tuple[str, ...], kind: type[Step]) -> None:
+    def __init__(self, lab: Lab, request: tuple[str, ...], kind: type[Step], **options: bool) -> None:
         self.lab, self.view = lab, lab.view()
-        self.plan = build_plan(PlanRequest("guarded", *request), self.view, lab.files)
+        self.plan = build_plan(PlanRequest("guarded", *request, **options), self.view, lab.files)
         assert not self.plan.refusals
         self.index = next(index for index, step in enumerate(self.plan.steps) if isinstance(step, kind))
         Runner(lab, replace(self.plan, steps=self.plan.steps[: self.index])).run()
@@ -108,7 +108,7 @@ def test_pod_leads_no_database_when_deleted_although_its_successor_is_unlisted(l
 
 def test_northd_of_new_node_is_active_before_leader_of_nb_restarts(tmp_path: Path) -> None:
     """OVSDB may choose the new node to lead nb, and only the new node's ovn-northd lists it."""
-    change = Change(create_lab(), ("replace", C, D), steps.ScaleIn)
+    change = Change(create_lab(), ("replace", C, D), steps.ScaleIn, fewest_restarts=True)
     Runner(change.lab, replace(change.plan, steps=(change.plan.steps[change.index],))).run()
     change.index += 1
     assert isinstance(change.plan.steps[change.index], steps.RollNextPod)
