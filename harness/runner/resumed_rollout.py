@@ -24,9 +24,11 @@ class ResumedRolloutGuard:
         self._executor = executor
         self._members: frozenset[str] = frozenset()
         """The members in NODE_IPS when the run resumed the rollout. It is empty while the run controls the rollout."""
+        self._is_resuming = False
 
     def start_step(self, step: Step, view: ClusterView) -> None:
-        if isinstance(step, ResumeRollout) and step.workload == CENTRAL:
+        self._is_resuming = isinstance(step, ResumeRollout) and step.workload == CENTRAL
+        if self._is_resuming:
             self._members = frozenset(view.node_ips) & health.all_member_hosts(view)
         elif isinstance(step, PauseRollout | SetEnv) and step.workload == CENTRAL:
             self._members = frozenset()
@@ -34,11 +36,16 @@ class ResumedRolloutGuard:
     def check(self, view: ClusterView) -> None:
         """Raise :class:`StepFailed` if a member was removed from NODE_IPS."""
         central = view.workload(CENTRAL)
-        dropped = self._members.difference(view.node_ips)
-        if central is None or not dropped:
+        if central is None:
             return
-        if central.is_resumed:
-            pause_rollout(self._executor, view)
+        if central.paused:
+            if not self._is_resuming:
+                # Another operator controls the rollout now and makes the Raft checks. A pause would block that change.
+                self._members = frozenset()
+            return
+        if not (dropped := self._members.difference(view.node_ips)):
+            return
+        pause_rollout(self._executor, view)
         raise StepFailed(
             f"NODE_IPS of {CENTRAL} no longer lists the member {min(dropped)}, so ovnswap has paused the rollout",
             why=describe_external_change(central),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -51,6 +52,19 @@ def test_guard_pauses_and_stops_only_if_resumed_rollout_loses_member(started, ad
     else:
         guard.check(view)
     assert paused == ([CENTRAL] if is_paused else [])
+
+
+@pytest.mark.parametrize("is_own_pause", [True, False])
+def test_guard_leaves_rollout_to_other_operator_who_has_paused_it(is_own_pause: bool) -> None:
+    paused = []
+    guard = ResumedRolloutGuard(SimpleNamespace(pause=paused.append))
+    guard.start_step(RESUME, HEALTHY)
+    if not is_own_pause:
+        guard.start_step(steps.Sleep(1), HEALTHY)
+    guard.check(replace(HEALTHY, workloads=(replace(HEALTHY.workload(CENTRAL), paused=True),)))
+    with suppress(StepFailed):
+        guard.check(healthy(3, 1).set_env(CENTRAL, "NODE_IPS", HEALTHY.node_ips[0]).view())
+    assert paused == ([CENTRAL] if is_own_pause else [])
 
 
 def reinstall_before_last(request: PlanRequest, kind: type[steps.Step]) -> Case:
