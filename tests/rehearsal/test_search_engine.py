@@ -47,7 +47,7 @@ def test_rerun_reports_only_runs_with_different_digest() -> None:
     digests = [(summary.case, summary.digest) for summary in summaries]
     assert determinism.rerun(digests, jobs=2) == (2, ())
     run, differing = determinism.rerun([(digests[0][0], "0"), digests[1]])
-    assert (run, [result.case for result in differing]) == (2, [digests[0][0]])
+    assert (run, differing) == (2, (digests[0][0],))
 
 
 @pytest.mark.slow

@@ -84,6 +84,7 @@ class Trial:
         self._client = self.lab.client()
         self._client.start(skips_idle_writes=True)
         self._pods_while_paused: set[str] = set()
+        self.lab.kube.store.watchers.append(lambda _change: self._record_paused_pods())
         self._sample_quorum()
 
     def close(self) -> None:
@@ -97,9 +98,13 @@ class Trial:
     def _list_ready_pods(self) -> set[str]:
         return {pod.name for pod in self.lab.kube.pods_of(CENTRAL) if pod.active and pod.ready}
 
-    def _sample_quorum(self) -> None:
+    def _record_paused_pods(self) -> None:
+        """Run after every change of an object, because a run can pause and resume the rollout between two samples."""
         if self.lab.kube.deployments[CENTRAL].paused:
             self._pods_while_paused = self._list_ready_pods()
+
+    def _sample_quorum(self) -> None:
+        self._record_paused_pods()
         self.seconds_without_quorum += any(describe_quorum_loss(self.lab, database) for database in DATABASES)
         self.lab.kube.clock.call_later(1.0, self._sample_quorum)
 
