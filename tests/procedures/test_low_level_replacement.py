@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import runpy
 from contextlib import closing
 from dataclasses import replace
 
@@ -15,10 +16,11 @@ from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from tests.data.low_level import replacement
+from tests.support.paths import DATA_DIR
 from tests.support.views import A, B, C, D, healthy
 
 EXAMPLE = "tests.data.low_level.replacement:replace"
+replace_node = runpy.run_path(str(DATA_DIR / "low_level" / "replacement.py"))["replace"]
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 FEWEST = guarded.PlanOptions(fewest_restarts=True)
 """The order of the example."""
@@ -41,7 +43,7 @@ def measure(name: str, old: str, fault: str = "") -> tuple[float, ...]:
     faults = ()
     if fault:
         view = healthy(3, 1).view()
-        plan = guarded.replace(view, old, D, FEWEST) if function is None else replacement.replace(view, old, D)
+        plan = guarded.replace(view, old, D, FEWEST) if function is None else replace_node(view, old, D)
         number = plan.steps.index(steps.RollNextPod(3, 3)) + 1
         faults = (PlannedFault.parse(f"{number}:tolerance=0:{fault}"),)
     summary = single_run.run(
@@ -60,7 +62,7 @@ def test_example_has_guarded_steps_for_each_release_and_old_node(members):
             view = cluster.view()
         *old_nodes, new = spec.node_names()
         for old in old_nodes:
-            example = replacement.replace(view, old, new, FEWEST)
+            example = replace_node(view, old, new, FEWEST)
             reference = guarded.replace(view, old, new, FEWEST)
 
             assert example.takeover is None
