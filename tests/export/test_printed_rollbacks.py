@@ -200,9 +200,9 @@ def test_printed_apply_restores_single_member_if_new_node_cannot_join(
     change: Change, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with closing(Trial(change, 2, tmp_path)) as trial:
-        number, runbook = find_roll_step(trial, 0), render(trial, render_runbook)
-        run_steps(trial, run_runbook, 1, number - 1)
+        number, runbook = find_join_step(trial), render(trial, render_runbook)
         assert trial.lab.inject(Fault(FaultKind.DISK_FULL, (trial.plan.new.node,)))
+        run_steps(trial, run_runbook, 1, number - 1)
         assert not follow_runbook(trial.lab, runbook, STEP_TIMEOUT, [number])
         (command,) = re.findall(rf"cannot join in step {number},.*`(ovnswap apply .*) --backend kube ", runbook)
         run_ovnswap(Operators(trial.lab, tmp_path, monkeypatch), command)
