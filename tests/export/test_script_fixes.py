@@ -135,7 +135,7 @@ def test_printed_lock_release_lets_script_start(tmp_path: Path, monkeypatch: pyt
         (command,) = re.findall(r"ovnswap (lock release .*?)\r", terminal.screen)
         assert operators.type(*shlex.split(command)).exit_code == ExitCode.OK
         assert terminal.run(["sh", "plan.sh"], go=PROMPTS_BEFORE_FIRST_ROLL) == ExitCode.INTERRUPTED
-    assert D in [node.name for node in lab.view().labelled()]
+    assert lab.spec.address(D) in lab.view().node_ips
 
 
 @pytest.mark.parametrize("verb", ["remove", "replace"])

@@ -80,7 +80,7 @@ def test_rollback_does_not_bootstrap_second_cluster_while_new_node_is_leader(lab
     """A pod of the old template would find no leader in its NODE_IPS and would bootstrap a second cluster."""
     operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
     clusters = {(database, lab.view().cluster_id(database)) for database in DATABASES}
-    operators.killed_at("roll pod 2 of 3", "apply", "replace", A, "--with", D, *flags)
+    operators.killed_at("roll pod 2 of 3", "apply", "replace", A, "--with", D, "--fewest-restarts", *flags)
     transfer_leadership_to(lab, D)
     undone = operators.type("abort", "--rollback", *flags)
     assert undone.exit_code == 0, undone.output
