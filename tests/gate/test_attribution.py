@@ -24,6 +24,7 @@ GIVE_UP = "kubectl get node | grep -q rack9 || exit 3"
 KICK_NB = f"kubectl ko nb kick 'tcp:[{SPEC.address(THIRD)}]:6643'"
 KICK_SB = f"kubectl ko sb kick 'tcp:[{SPEC.address(THIRD)}]:6644'"
 CLEAR = f"ssh {THIRD} rm /etc/origin/ovn/ovnnb_db.db /etc/origin/ovn/ovnsb_db.db"
+WIPE = f"ssh {THIRD} 'rm /etc/origin/ovn/*'"  # Without its saved Raft header, the server gets a new ID.
 pytestmark = pytest.mark.slow
 
 
@@ -45,6 +46,8 @@ HARMFUL_SCRIPTS = {
     "two reboots": ((f"ssh {SECOND} reboot", f"ssh {THIRD} reboot", NOTE), 2, remedies.CHECK_BEFORE_STOP),
     "scale down": ((f"{K} scale deploy ovn-central --replicas=1", NOTE, "sleep 5", GIVE_UP), 1, remedies.SCALE_IN),
     "files of member": ((NOTE, CLEAR, NOTE), 2, remedies.BY_PROPERTY["P5"]),
+    "restart after wipe": ((WIPE, delete(THIRD), "sleep 90", delete(SECOND)), 1, remedies.DELETE_FILES_LAST),
+    "restarts beside wipe": ((WIPE, delete(FIRST), delete(SECOND)), 3, remedies.DELETE_ONE_POD),
     "node of member": ((f"kubectl delete node {THIRD}", NOTE), 1, remedies.BY_PROPERTY["P15"]),
     "kick from nb only": ((KICK_NB, "sleep 20", NOTE, CLEAR), 1, remedies.KICK_FROM_BOTH),
     "failed kick": ((KICK_NB, "sleep 20", "kubectl ko sb kick ffff", NOTE), 3, remedies.CHECK_KICK),

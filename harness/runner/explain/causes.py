@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.addresses import split_list
@@ -16,6 +18,7 @@ from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
 from harness.invariants.actions import STOP_SERVERS, kicked_host
 from harness.invariants.outages import FaultHistory
+from harness.invariants.procedure.deletions import FilesAfterRemoval
 from harness.runner.explain import remedies
 from harness.runner.explain.precautions import Precautions
 from harness.runner.explain.remedies import Remedy
@@ -196,11 +199,27 @@ class CauseFinder:
             # A later restart would have been safe if the scale-down had not taken this member's pod.
             if not cause.fault and self._precautions.is_early_scale_down(stop.change):
                 cause = replace(cause, change=stop.change, remedy=stop.remedy)
+        # A voter without its files never returns. If a new server has taken its address, that address is listed twice.
+        for host in sorted(Counter(last.members) - Counter(last.running)):
+            if not cause.fault and (deletion := self._find_early_deletion(last.database, host, last.at)):
+                events.append(self.describe(deletion))
+                cause = replace(cause, change=deletion, remedy=remedies.DELETE_FILES_LAST)
         remedy = cause.remedy
         if is_restart and len(last.members) <= 2 and remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD):
             had_three = any(len(sample.running.intersection(sample.members)) >= 3 for sample in history)
             remedy = remedies.RESTART_BEFORE_KICK if kicks and had_three else remedies.ADD_VOTER_FIRST
         return replace(cause, events=(*events, *cause.events), remedy=self._precautions.revise(remedy, cause.change))
+
+    def _find_early_deletion(self, database: Database, host: str, until: float) -> Change | None:
+        """Return the change that deleted the files of the member on ``host``, unless that member was kicked later."""
+        deletion = None
+        for change in takewhile(lambda change: change.action.at <= until, self._changes):
+            violated = {found.invariant for found in change.violations if found.database is database}
+            if FilesAfterRemoval.id in violated and change.action.arguments[0] == self._name(host):
+                deletion = deletion or change
+            elif change.action.database is database and _is_kick_of(change.action, host):
+                deletion = None
+        return deletion
 
     def _find_kick(self, database: Database, host: str, until: float) -> Change | None:
         return self.find_last_change(until, lambda act: act.database is database and _is_kick_of(act, host))
