@@ -35,9 +35,15 @@
           exit 1
         fi
         for db in nb sb; do
-          id=$(kubectl ko "$db" status | grep -F "at tcp:[$ip]:" | awk '{print $1}')
-          kubectl ko "$db" kick "$id"
-          sleep 15 # The leader labels lag if the kicked server was the leader.
+          # Kicking the leader can restart its pod, which fails commands and can lose the kick.
+          for attempt in $(seq 10); do
+            if status=$(kubectl ko "$db" status) && grep -q 'Role: leader' <<<"$status"; then
+              id=$(grep -F "at tcp:[$ip]:" <<<"$status" | awk '{print $1}') || continue 2
+              kubectl ko "$db" kick "$id" || true
+            fi
+            sleep 15
+          done
+          exit 1
         done
       args:
         executable: /bin/bash

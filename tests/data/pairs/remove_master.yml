@@ -42,9 +42,17 @@
         ip=$(kubectl get node "{{ node }}" -o jsonpath='{.status.addresses[?(@.type=="InternalIP")].address}')
         pod=$(kubectl -n kube-system get pod -l app=ovn-central --field-selector "spec.nodeName={{ node }}" -o name)
         for db in nb sb; do
-          id=$(kubectl ko "$db" status | grep -F "at tcp:[$ip]:" | awk '{print $1}')
-          kubectl ko "$db" kick "$id"
-          sleep 15 # The leader labels lag if the kicked server was the leader.
+          # Kicking the leader can restart its pod, which fails commands and can lose the kick.
+          for attempt in $(seq 10); do
+            if status=$(kubectl ko "$db" status) && grep -q 'Role: leader' <<<"$status"; then
+              id=$(grep -F "at tcp:[$ip]:" <<<"$status" | awk '{print $1}') || continue 2
+              kubectl ko "$db" kick "$id" || true
+            fi
+            # A stopped pod keeps its leader labels, which misdirect kubectl ko. A running leader restores them.
+            kubectl -n kube-system label "$pod" ovn-nb-leader- ovn-sb-leader-
+            sleep 15
+          done
+          exit 1
         done
         kubectl -n kube-system wait "$pod" --for=condition=Ready=false --timeout=3m
       args:
