@@ -26,6 +26,7 @@ SERVER_METADATA_FIELDS = (
     "creationTimestamp",
     "generation",
 )
+_SERVER_METADATA_PATHS = frozenset(("f:metadata", f"f:{name}") for name in SERVER_METADATA_FIELDS)
 _encode_compactly = json.JSONEncoder(separators=(",", ":")).encode
 
 
@@ -37,21 +38,19 @@ def leaf_fields(item: Object, other: Any = ...) -> dict[FieldPath, Any]:
     """
     leaves: dict[FieldPath, Any] = {}
     _collect_leaf_fields("", item, (), leaves, other)
-    server_fields = [("f:metadata", f"f:{name}") for name in SERVER_METADATA_FIELDS]
     return {
         path: value
         for path, value in leaves.items()
-        if path and path[0] not in UNOWNED_FIELDS and path[:2] not in server_fields
+        if path and path[0] not in UNOWNED_FIELDS and path[:2] not in _SERVER_METADATA_PATHS
     }
 
 
 def _collect_leaf_fields(name: str, part: Any, at: FieldPath, leaves: dict[FieldPath, Any], other: Any = ...) -> None:
-    if part is other:
-        return
     if isinstance(part, dict) and part:
         others = other if isinstance(other, dict) else {}
         for key, value in part.items():
-            _collect_leaf_fields(key, value, (*at, f"f:{key}"), leaves, others.get(key, ...))
+            if value is not (counterpart := others.get(key, ...)):
+                _collect_leaf_fields(key, value, (*at, f"f:{key}"), leaves, counterpart)
     elif isinstance(part, list) and part and all(keys := [_list_item_key(name, element) for element in part]):
         for key, element in zip(keys, part, strict=True):
             element_path = (*at, key)
@@ -95,8 +94,11 @@ def parse_fields(entry: Mapping[str, Any]) -> frozenset[FieldPath]:
     paths, stack = set[FieldPath](), [(FieldPath(), entry.get("fieldsV1") or {})]
     while stack:
         path, part = stack.pop()
-        stack += [((*path, segment), children) for segment, children in part.items() if children]
-        paths |= {(*path, segment) for segment, children in part.items() if not children}
+        for segment, children in part.items():
+            if children:
+                stack.append(((*path, segment), children))
+            else:
+                paths.add((*path, segment))
     return frozenset(paths)
 
 

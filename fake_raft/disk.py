@@ -185,7 +185,7 @@ class Disk:
 
     @property
     def left(self) -> bool:
-        return any(isinstance(record, NoteRecord) and record.note == "left" for record in self.records)
+        return any(record.note == "left" for record in self.records if type(record) is NoteRecord)
 
     def log(self) -> dict[int, Entry]:
         """Return the entries after the header's snapshot by index, as a server would load them."""

@@ -52,22 +52,26 @@ def check_file(disk: Disk, profile: Profile) -> str:
 
 def replay(s: State, number: int, record: Record) -> None:
     """Apply one record of the file to the state."""
-    term = record.entry.term if isinstance(record, EntryRecord) else getattr(record, "term", 0)
-    if term > s.term:
-        s.term, s.vote = term, None
-    if isinstance(record, TermRecord):
-        replay_vote(s, number, record)
-    elif isinstance(record, EntryRecord):
+    if type(record) is EntryRecord:
+        replay_term(s, record.entry.term)
         replay_entry(s, number, record)
-    elif isinstance(record, CommitRecord):
+    elif type(record) is CommitRecord:
         replay_commit(s, number, record.position)
-    elif isinstance(record, NoteRecord) and record.note == "left":
+    elif type(record) is TermRecord:
+        replay_term(s, record.term)
+        replay_vote(s, number, record)
+    elif type(record) is LeaderRecord:
+        replay_term(s, record.term)
+    elif type(record) is NoteRecord and record.note == "left":
         raise StartRefused(
             f"record {number} indicates server has left the cluster; it cannot be added back "
             '(use "ovsdb-tool join-cluster" to add a new server)'
         )
-    else:
-        assert isinstance(record, LeaderRecord | NoteRecord), "unexpected record type"
+
+
+def replay_term(s: State, term: int) -> None:
+    if term > s.term:
+        s.term, s.vote = term, None
 
 
 def replay_vote(s: State, number: int, record: TermRecord) -> None:
@@ -89,21 +93,21 @@ def replay_entry(s: State, number: int, record: EntryRecord) -> None:
 
     Like OVS, reject a truncation below the commit index, but allow one at the commit index itself.
     """
-    if record.position < s.commit:
+    position, entry, log = record.position, record.entry, s.log
+    if position < s.commit:
         raise StartRefused(
-            f"record {number} attempts to truncate log from {s.log.end} to {record.position} "
+            f"record {number} attempts to truncate log from {log.end} to {position} "
             f"entries, but commit index is already {s.commit}"
         )
-    if record.position > s.log.end:
-        raise StartRefused(f"record {number} with index {record.position} skips past expected index {s.log.end}")
-    if record.position < s.log.end:
-        s.log.truncate(record.position)
-    if record.entry.term < s.log.last_term:
+    if position > log.end:
+        raise StartRefused(f"record {number} with index {position} skips past expected index {log.end}")
+    if position < log.end:
+        log.truncate(position)
+    if entry.term < log.last_term:
         raise StartRefused(
-            f"record {number} with index {record.position} term {record.entry.term} "
-            f"precedes previous entry's term {s.log.last_term}"
+            f"record {number} with index {position} term {entry.term} precedes previous entry's term {log.last_term}"
         )
-    s.log.append(record.entry)
+    log.append(entry)
 
 
 def replay_commit(s: State, number: int, commit: int) -> None:

@@ -335,6 +335,8 @@ class State:
         kind = type(message)
         if kind is AppendReply:
             return message.term <= self.synced_term and message.log_end - 1 <= self.log_synced  # type: ignore[union-attr]
+        if kind is AppendRequest:
+            return message.term <= self.synced_term  # type: ignore[union-attr]
         if kind is VoteReply:
             return message.term <= self.synced_term and (  # type: ignore[union-attr]
                 message.pre_vote or message.vote == self.synced_vote  # type: ignore[union-attr]

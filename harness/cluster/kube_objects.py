@@ -298,8 +298,8 @@ def differing_fields(expected: Any, actual: Any, field_path: str = "") -> list[s
     if expected == actual:
         return []
     if isinstance(expected, Mapping) and isinstance(actual, Mapping):
-        pairs = ((f"{field_path}.{key}".strip("."), value, actual.get(key)) for key, value in expected.items())
-        return [element for at, value, other in pairs for element in differing_fields(value, other, at)]
+        paths = {key: f"{field_path}.{key}".strip(".") for key, value in expected.items() if value != actual.get(key)}
+        return [found for key, at in paths.items() for found in differing_fields(expected[key], actual.get(key), at)]
     if (
         isinstance(expected, list)
         and isinstance(actual, list)

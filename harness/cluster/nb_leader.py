@@ -135,7 +135,7 @@ def _is_live_pod_terminating(view: ClusterView) -> bool:
     pods = view.pods_of(CENTRAL)
     replaced = {pod.address for pod in pods if pod.active and pod.ready}
     terminating = {pod.address for pod in pods if pod.terminating} - replaced
-    return not terminating.isdisjoint(health.live_hosts(view, Database.NB))
+    return bool(terminating) and not terminating.isdisjoint(health.live_hosts(view, Database.NB))
 
 
 def _start_address_lists(view: ClusterView, stopping: Collection[str]) -> list[tuple[str, ...]]:

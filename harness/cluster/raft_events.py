@@ -139,7 +139,7 @@ def replay_events(
             while entries and entries[-1].position >= fact.position:
                 entries.pop()
             entries.append(fact)
-        if isinstance(fact, EntryAppended | TermRecorded | LeaderRecorded) and fact.term > term:
+        if isinstance(fact, (EntryAppended, TermRecorded, LeaderRecorded)) and fact.term > term:
             term, vote = fact.term, None
         if isinstance(fact, TermRecorded) and fact.vote is not None:
             vote = fact.vote

@@ -35,9 +35,9 @@ def read_trusted(item: Mapping[str, Any]) -> dict[str, int]:
     Deployment had, and ``kubectl rollout undo`` copies them back.
     """
     annotations = item["metadata"].get("annotations") or {}
-    texts = {field: str(annotations.get(key, "")) for field, key in ANNOTATIONS_BY_FIELD.items()}
+    texts = {field: str(annotations[key]) for field, key in ANNOTATIONS_BY_FIELD.items() if key in annotations}
     if item["spec"].get(PROGRESS_DEADLINE) != HOLD_PROGRESS_DEADLINE:
-        del texts[PROGRESS_DEADLINE]
+        texts.pop(PROGRESS_DEADLINE, None)
     return {field: int(text) for field, text in texts.items() if re.fullmatch("[0-9]{1,9}", text)}
 
 

@@ -193,6 +193,8 @@ class MemberStatus:
         Before OVS commit 5b9feacfc, a leader keeps such an entry when it loses the leadership. If the server then joins
         through another leader, the entry stays until the process restarts, and has no effect on other changes.
         """
+        if not self.adding:
+            return ()
         members = {server.sid4 for server in self.servers}
         return tuple(pending for pending in self.adding if pending.sid4 not in members)
 

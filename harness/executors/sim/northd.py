@@ -77,7 +77,9 @@ class LockQueue:
     def add(self, containers: Sequence[SimulatedContainer], preferred: SimulatedContainer | None) -> None:
         """Add a request for each of ``containers`` that has none. By default, ``preferred`` wins a tie."""
         waiting = self.containers
-        arrivals = sorted((item for item in containers if item not in waiting), key=lambda item: item is not preferred)
+        if not (arrivals := [item for item in containers if item not in waiting]):
+            return
+        arrivals.sort(key=lambda item: item is not preferred)
         if len(arrivals) > 1 and not self._requests:
             arrivals.insert(0, arrivals.pop(self._machines.world.tape.break_tie(TIE_CHOICE, len(arrivals))))
         self._requests.extend(map(_Request, arrivals))
@@ -231,11 +233,11 @@ class NorthdConnections:
 
     def is_active(self, container: SimulatedContainer) -> bool:
         """Return whether the instance holds the lock, and has not given up its connection to the leader of sb."""
-        leader = self._machines.find_leader(Database.SB)
-        if leader is None or container not in self._sessions or self.find_holder() is not container:
+        if container not in self._sessions or self.find_holder() is not container:
             return False
         _, sb = self._sessions[container]
-        return sb.server is leader[1]
+        leader = self._machines.find_leader(Database.SB)
+        return leader is not None and sb.server is leader[1]
 
     def is_connected(self, container: SimulatedContainer, database: Database) -> bool:
         """Return whether the instance has a connection to ``database``. The server may be unresponsive."""
