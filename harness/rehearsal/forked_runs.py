@@ -17,10 +17,12 @@ from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from threading import Thread
 from typing import NoReturn
 
 from harness.errors import WaitTimeout
+from harness.procedures.planning.order.search import known_orders, remember_order
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.injection import DuePredicate
 from harness.rehearsal.lab_setup import open_lab
@@ -88,6 +90,8 @@ class _SharedRun:
         """In a child, the pipe to which it must write its result."""
         self._state = ""
         """In a child, the fingerprint of the state that its fault has left, or "" if it has none."""
+        self._inherited_orders = 0
+        """In a child, the number of search results that it has received from its parent."""
 
     def execute(self) -> None:
         tape = self._base_case.tape()
@@ -111,6 +115,7 @@ class _SharedRun:
             shared_cpu = time.process_time() - self._cpu_start
             if not (child_pid := _fork()):
                 self._cpu_start, self._result_fd = -shared_cpu, write_fd
+                self._inherited_orders = len(known_orders)
                 os.close(read_fd)
                 Thread(target=_exit_when_reader_closes, args=(write_fd,), daemon=True).start()
                 self._trial.switch_case(case)
@@ -130,7 +135,9 @@ class _SharedRun:
     def _receive_result(self, case: Case, read_fd: int) -> None:
         # If the child was killed, its pickled result is incomplete and the case gets no result.
         with open(read_fd, "rb") as reader, suppress(EOFError, pickle.UnpicklingError):
-            self._results[case], ending = pickle.load(reader)
+            self._results[case], ending, new_orders = pickle.load(reader)
+            for change, order in new_orders:
+                remember_order(change, order)
             if ending is not None and self._known is not None:
                 self._known.add(ending)
                 self.new_endings.append(ending)
@@ -148,8 +155,10 @@ class _SharedRun:
 
     def _send_and_exit(self, summary: RunSummary, ending: Ending | None = None) -> NoReturn:
         assert self._result_fd is not None, "only a child has a result"
+        # Many runs stop in the same state and plan the rest again. Later children inherit the result of that search.
+        new_orders = list(islice(known_orders.items(), self._inherited_orders, None))
         with open(self._result_fd, "wb") as pipe:
-            pickle.dump((summary, ending), pipe)
+            pickle.dump((summary, ending, new_orders), pipe)
         os._exit(0)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from harness.procedures.planning.order import search as order_search
 from harness.procedures.planning.order.model import CommandKind, ModelCommand, ModelState, OrderCost
 from harness.procedures.planning.order.search import OrderSearch, find_best_order
 
@@ -168,3 +169,12 @@ def test_forced_kick_order_costs_more_than_best_order(forced, members, verb, ste
         for kind in (forced, OrderSearch)
     ]
     assert [(item.without, item.exposed, item.restarts) for item in result] == [forced_cost, best_cost]
+
+
+def test_known_orders_stay_within_limit(monkeypatch):
+    monkeypatch.setattr(order_search, "MAX_KNOWN_ORDERS", 1)
+    for members in (3, 4):
+        latest = change(members, "remove")
+        order_search.known_orders.pop(latest, None)
+        order = find_best_order(latest)
+    assert order_search.known_orders == {latest: order}

@@ -16,6 +16,7 @@ from harness.cluster import Versions
 from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.procedures.planning.order import search
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import forked_runs, single_run, worker_pool
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -264,6 +265,27 @@ def test_forked_runs_match_independent_runs(case: Case) -> None:
         replace(single_run.run(item), cpu=0.0) for item in summaries
     ]
     assert set(summaries) == set(cases[:-1])
+
+
+def test_forked_runs_reuse_order_search_of_earlier_run(monkeypatch, tmp_path) -> None:
+    log, search_order = tmp_path / "searches", search._search
+
+    def log_and_search(change):
+        with log.open("a") as file:  # The searches run in several processes.
+            print(change, file=file)
+        return search_order(change)
+
+    monkeypatch.setattr(search, "_search", log_and_search)
+    search.known_orders.clear()
+    faults = [PlannedFault.parse(f"{point}:operator-dies") for point in ("9:during", "10:before")]
+    cases = [replace(REMOVE, planned_faults=(fault,)) for fault in faults]
+    summaries: dict[Case, Any] = {}
+    forked_runs.run(cases, summaries, worker_pool.never)
+    searches = log.read_text().splitlines()
+    assert len(searches) == len(set(searches)) == len(search.known_orders) > 1
+    for case in cases:
+        search.known_orders.clear()
+        assert replace(summaries[case], cpu=0.0) == replace(single_run.run(case), cpu=0.0)
 
 
 @pytest.mark.parametrize("fault", [f"12:during:crash@{FIRST}", "3:before:operator-dies", f"23:after:one-way@{SECOND}"])

@@ -11,7 +11,6 @@ order. Leaders are omitted too, because a server transfers leadership before it 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import lru_cache
 
 from harness.procedures.planning.order import moves, rules
 from harness.procedures.planning.order.model import MembershipChange, ModelState, ModelStep, OrderCost
@@ -19,6 +18,7 @@ from harness.util.state_search import Explorer
 
 MAX_STATES = 20_000
 """The maximum number of states to explore. Reaching it takes a few seconds."""
+MAX_KNOWN_ORDERS = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +45,25 @@ class SearchResult:
     states: int
 
 
-@lru_cache(maxsize=1024)
+known_orders: dict[OrderSearch, SearchResult] = {}
+"""The results of earlier searches. Unlike those in an ``lru_cache``, a forked process can send them to its parent."""
+
+
 def find_best_order(change: OrderSearch) -> SearchResult:
     """Return the cheapest sequence of commands that results in the desired members."""
+    if (result := known_orders.get(change)) is None:
+        result = _search(change)
+        remember_order(change, result)
+    return result
+
+
+def remember_order(change: OrderSearch, result: SearchResult) -> None:
+    if len(known_orders) >= MAX_KNOWN_ORDERS:
+        known_orders.clear()
+    known_orders[change] = result
+
+
+def _search(change: OrderSearch) -> SearchResult:
     # The distance includes the steps, so that orders with the same cost are always chosen in the same way.
     explorer = Explorer(change.initial_state, distance=(OrderCost(), ()))
     explored = 0
