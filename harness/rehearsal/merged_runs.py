@@ -19,7 +19,7 @@ from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.single_run import RunSummary, Trace
 
 MAX_ENDINGS = 20_000
-"""The maximum number of results that are kept, at a few KiB each. A rehearsal with one schedule needs about 3,000."""
+"""The maximum number of results that are kept, at a few KiB each. A rehearsal with one schedule needs about 2,500."""
 
 _PASSIVE_OPERATOR_FAULTS = (OperatorFault.LOST_ANSWER, OperatorFault.LOST_EXEC, OperatorFault.LOCK, OperatorFault.CLOCK)
 """The faults that do nothing until the operator's next call, and do not change the cluster."""
@@ -28,7 +28,8 @@ _PASSIVE_OPERATOR_FAULTS = (OperatorFault.LOST_ANSWER, OperatorFault.LOST_EXEC, 
 def can_merge(case: Case) -> bool:
     """Return whether the fingerprint of a state covers everything that decides the rest of a run of ``case``.
 
-    It does not cover the variables of a user's code or of a script, or the actions of other operators.
+    It does not cover the variables of a user's code or of a script, or the actions of other operators. A run in which
+    automation has already sent a kick gets no fingerprint.
     """
     if len(case.planned_faults) != 1 or case.export is not None or case.request.procedure != ProcedureName.GUARDED:
         return False
@@ -36,7 +37,7 @@ def can_merge(case: Case) -> bool:
     fault = catalogue.get_fault(planned.fault_name)
     return (
         planned.position in (Position.BEFORE, Position.DURING)
-        and fault.operator_fault in (None, *_PASSIVE_OPERATOR_FAULTS)
+        and fault.operator_fault in (None, OperatorFault.KICKS, *_PASSIVE_OPERATOR_FAULTS)
         and fault not in catalogue.MISCONFIGURATIONS
     )
 

@@ -13,7 +13,7 @@ import pytest
 from harness.cluster import Database, Report
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import PauseRollout, Remove, Step
+from harness.procedures.steps import Label, PauseRollout, Remove, Step
 from harness.rehearsal import forked_runs, merged_runs, single_run, worker_pool
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.operator_log import compute_fingerprint
@@ -81,15 +81,48 @@ def test_lost_answers_are_merged_only_if_same_response_is_lost() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_batch")
-def test_faults_before_and_after_kick_are_not_merged() -> None:
+def test_disk_faults_before_and_after_kick_are_merged_only_on_follower() -> None:
     """The leader's view is the same in both runs, but it writes the kick to its disk."""
-    kick = find_step(Remove)
+    kick = find_step(Remove) + 1  # The first kick also changes the number of members that a run records for its fault.
     cases = [
         case
         for node in (FIRST, SECOND)
         for case in list_cases([f"{kick}:before", f"{kick}:during"], f"slow-disk@{node}")
     ]
-    assert not any(check_and_list_merged(cases))
+    assert check_and_list_merged(cases) == [False, False, False, True]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+@pytest.mark.parametrize("seed", [None, 4])
+@pytest.mark.parametrize("fault", [f"one-way@{FIRST}", f"sb-only@{SECOND}", f"delay@{THIRD}"])
+def test_network_faults_before_and_after_kick_are_merged(fault: str, seed: int | None) -> None:
+    second_kick = find_step(Remove) + 1
+    cases = list_cases([f"{second_kick}:before", f"{second_kick}:during"], fault, replace(REPLACE, seed=seed))
+    assert check_and_list_merged(cases) == [False, True]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+def test_crashes_before_and_after_label_change_are_merged() -> None:
+    label = find_step(Label)
+    assert check_and_list_merged(list_cases([f"{label}:before", f"{label}:during"], f"crash@{SECOND}")) == [False, True]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+def test_runs_that_stop_without_waiting_are_merged_only_if_they_stop_in_same_step() -> None:
+    pause = find_step(PauseRollout)
+    points = [f"{pause}:during", f"{pause + 1}:before", f"{pause + 2}:before"]
+    assert check_and_list_merged(list_cases(points, "lost-lock")) == [False, True, False]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+def test_automation_is_merged_only_before_it_has_kicked() -> None:
+    kick = find_step(Remove)
+    points = ["2:before", "3:before", f"{kick - 2}:during", f"{kick - 1}:before"]
+    assert check_and_list_merged(list_cases(points, "auto-kick")) == [False, True, False, False]
 
 
 @pytest.mark.slow

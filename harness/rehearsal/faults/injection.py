@@ -15,7 +15,15 @@ from functools import partial
 from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.faults import (
+    CLEARING_FAULTS,
+    LATENT_FAULTS,
+    NETWORK_FAULTS,
+    Fault,
+    FaultKind,
+    FaultPlan,
+    TimedFault,
+)
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.commands import require_command_log
@@ -251,6 +259,7 @@ class FaultInjector(ExecutorWrapper):
         """Prepare for the operator's retry: end the faults that affect the operator, and discard all pending faults."""
         if self._on_injection_point is not None:
             self._on_injection_point(lambda _fault: True)
+        self._report_first_wait("the next attempt", 0.0)
         self._close_log()
         self._dead = False
         self._methods_losing_response = ()
@@ -497,6 +506,7 @@ class FaultInjector(ExecutorWrapper):
         self._injected.append(injected)
         if self._log is not None:
             self._log.has_fault = True
+            self._log.faulty_machine = "" if fault.kinds <= NETWORK_FAULTS else node
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.operator_fault is None:
             self._inject_node_fault(fault, injected, node)
@@ -662,6 +672,8 @@ class FaultInjector(ExecutorWrapper):
             self._timeline.log_event(
                 self._lab.now(), "automation kicked a server that is not in its list", MarkKind.OPERATOR
             )
+        if lab.acts:
+            self._close_log()  # The log has only the operator's calls, so it no longer determines the cluster's state.
 
     def _start_second_operator(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
         request, old_address = self._case.request, ""

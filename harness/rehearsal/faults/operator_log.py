@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass
+from functools import cache
+from operator import attrgetter
 from typing import Any
 
 from harness.cluster import CENTRAL
@@ -22,19 +24,23 @@ _QUERIES = (
     *("last_file_check_error", "backup"),
 )
 """The methods that change nothing in a simulated lab."""
+_NODE_COMMANDS = ("kick", "move_leadership", "remove_directory", "set_aside", "remove_chassis")
+"""The methods that change only the node that they name. Its messages reach the network and the other nodes later."""
 
 
 class OperatorLog:
     """A proxy for the lab ``inner`` that records each call with its result.
 
-    A fault has the same effect before and after a query or the patch of an object, if no time passes in
-    between. For every other call, the record includes whether the fault came first.
+    If no time passes in between, a fault has the same effect before and after a query, the patch of an object, or a
+    command on another machine. For every other call, the record includes whether the fault came first.
     """
 
     def __init__(self, inner: LabExecutor) -> None:
         self.inner = inner
         self.now = inner.now
         self.has_fault = False
+        self.faulty_machine = ""
+        """The node whose processes or disk the fault affects. It is "" for a fault of the network or the operator."""
         self.entries: list[tuple[object, ...]] = []
         self._at = inner.now()
 
@@ -47,7 +53,7 @@ class OperatorLog:
     def record_state_before(self, change: ExecutorCall[Any]) -> None:
         """Record the cluster's state if ``change`` may affect a member, because the property checks then need it."""
         is_client_setting = change.method_name == "set_env" and CENTRAL not in change.arguments[:2]
-        if not (is_client_setting or change.method_name in ("annotate_pod", "patch_rollout", "pause")):
+        if not (is_client_setting or change.method_name in ("annotate_pod", "label_node", "patch_rollout", "pause")):
             self.record(self.inner.view())
 
     def __getattr__(self, name: str) -> Any:
@@ -56,13 +62,18 @@ class OperatorLog:
             return method
 
         def call(*ordered: Any, **options: Any) -> Any:
-            depends_on_order = name not in _OBJECT_PATCHES and name not in _QUERIES
-            self.record(name, ordered, options, depends_on_order and self.has_fault)
+            follows_fault = self.has_fault and self._depends_on_order(name, (*ordered, *options.values()))
+            self.record(name, ordered, options, follows_fault)
             result = method(*ordered, **options)
             self.record(result)
             return result
 
         return call
+
+    def _depends_on_order(self, name: str, arguments: tuple[object, ...]) -> bool:
+        if name in _NODE_COMMANDS:
+            return self.faulty_machine in arguments
+        return name not in _OBJECT_PATCHES and name not in _QUERIES
 
 
 def compute_fingerprint(value: object) -> str:
@@ -71,8 +82,14 @@ def compute_fingerprint(value: object) -> str:
 
 
 def _to_json(value: object) -> object:
-    if is_dataclass(value):
-        return [getattr(value, field.name) for field in fields(value) if field.init]  # The others are caches.
-    if isinstance(value, Mapping):
-        return list(value.items())
-    return repr(value)
+    kind: type = type(value)
+    return _choose_converter(kind)(value)
+
+
+@cache
+def _choose_converter(kind: type) -> Callable[[Any], object]:
+    if is_dataclass(kind) and (names := [field.name for field in fields(kind) if field.init]):  # Others are caches.
+        return attrgetter(*names)
+    if issubclass(kind, Mapping):
+        return lambda mapping: list(mapping.items())
+    return repr
