@@ -27,7 +27,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.faults.injection import DuePredicate
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.merged_runs import Ending, KnownEndings, can_merge
-from harness.rehearsal.single_run import RehearsalRun, RunSummary
+from harness.rehearsal.single_run import RehearsalRun, RunState, RunSummary
 
 ResultsByCase = dict[Case, RunSummary | WaitTimeout]
 
@@ -88,8 +88,8 @@ class _SharedRun:
         self._cpu_start = time.process_time()
         self._result_fd: int | None = None
         """In a child, the pipe to which it must write its result."""
-        self._state = ""
-        """In a child, the fingerprint of the state that its fault has left, or "" if it has none."""
+        self._state: RunState | None = None
+        """In a child, the state that its fault has left, if other runs can be merged with it."""
         self._inherited_orders = 0
         """In a child, the number of search results that it has received from its parent."""
 
@@ -142,7 +142,7 @@ class _SharedRun:
                 self._known.add(ending)
                 self.new_endings.append(ending)
 
-    def _end_if_state_is_known(self, known: KnownEndings, case: Case, state: str) -> None:
+    def _end_if_state_is_known(self, known: KnownEndings, case: Case, state: RunState) -> None:
         self._state = state
         if (ending := known.find(case, state)) is not None:
             self._send_and_exit(ending.summarize(case, self._trial.trace(), time.process_time() - self._cpu_start))
@@ -150,8 +150,9 @@ class _SharedRun:
     def _send_own_result(self) -> None:
         summary = self._trial.summary(self._cpu_start)
         # The report of a failure names the injection point, so each failing case runs to its end.
-        can_be_shared = self._state and not summary.has_failed
-        self._send_and_exit(summary, Ending.of(self._state, summary, self._trial.trace()) if can_be_shared else None)
+        if self._state is None or summary.has_failed:
+            self._send_and_exit(summary)
+        self._send_and_exit(summary, Ending.of(self._state, summary, self._trial.trace()))
 
     def _send_and_exit(self, summary: RunSummary, ending: Ending | None = None) -> NoReturn:
         assert self._result_fd is not None, "only a child has a result"

@@ -16,7 +16,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
-from harness.rehearsal.single_run import RunSummary, Trace
+from harness.rehearsal.single_run import RunState, RunSummary, Trace
 
 MAX_ENDINGS = 20_000
 """The maximum number of results that are kept, at a few KiB each. A rehearsal with one schedule needs about 2,500."""
@@ -28,8 +28,9 @@ _PASSIVE_OPERATOR_FAULTS = (OperatorFault.LOST_ANSWER, OperatorFault.LOST_EXEC, 
 def can_merge(case: Case) -> bool:
     """Return whether the fingerprint of a state covers everything that decides the rest of a run of ``case``.
 
-    It does not cover the variables of a user's code or of a script, or the actions of other operators. A run in which
-    automation has already sent a kick gets no fingerprint.
+    It does not cover the variables of a user's code or of a script, or the actions of other operators. It also omits
+    the address lists that the runner remembers in order to detect a revert. A run in which automation has already sent
+    a kick gets no fingerprint.
     """
     if len(case.planned_faults) != 1 or case.export is not None or case.request.procedure != ProcedureName.GUARDED:
         return False
@@ -44,14 +45,16 @@ def can_merge(case: Case) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """The result of a run that passed through the state with the fingerprint ``state``."""
+    """The result of a run that passed through ``state``."""
 
-    state: str
+    state: RunState
     summary: RunSummary
     packed_trace: bytes
 
     @classmethod
-    def of(cls, state: str, summary: RunSummary, trace: Trace) -> Ending:
+    def of(cls, state: RunState, summary: RunSummary, trace: Trace) -> Ending:
+        if summary.lowest >= 0:  # Without a quorum loss, the result is the same whichever outages were ignored.
+            state = replace(state, ignored_outages=None)
         return cls(state, summary, zlib.compress(pickle.dumps(trace), level=1))
 
     def summarize(self, case: Case, trace: Trace, cpu: float) -> RunSummary:
@@ -66,7 +69,7 @@ class KnownEndings:
     """The results of earlier runs, by their fault and the state that it left."""
 
     def __init__(self) -> None:
-        self._by_fault: dict[Case, tuple[Case, dict[str, Ending]]] = {}
+        self._by_fault: dict[Case, tuple[Case, dict[RunState, Ending]]] = {}
         self._count = 0
 
     def add(self, ending: Ending) -> None:
@@ -78,9 +81,9 @@ class KnownEndings:
         endings[ending.state] = replace(ending, summary=replace(ending.summary, case=shared_case))
         self._count += 1
 
-    def find(self, case: Case, state: str) -> Ending | None:
+    def find(self, case: Case, state: RunState) -> Ending | None:
         _, endings = self._by_fault.get(_without_injection_point(case), (case, {}))
-        return endings.get(state)
+        return endings.get(state) or endings.get(replace(state, ignored_outages=None))
 
     def select(self, cases: Iterable[Case]) -> KnownEndings:
         """Return a copy with only the results that ``cases`` can use, to send it to a worker."""

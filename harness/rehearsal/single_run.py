@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -32,6 +33,7 @@ from harness.invariants.base import (
     find_violation,
 )
 from harness.invariants.liveness import describe_blocked_ports, describe_missing_writes
+from harness.invariants.outages import Server
 from harness.procedures import mutations
 from harness.procedures.custom.own_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
@@ -67,6 +69,7 @@ __all__ = [
     "CONVERGENCE_TIMEOUT",
     "FAILING_VERDICTS",
     "RehearsalRun",
+    "RunState",
     "RunSummary",
     "Trace",
     "Verdict",
@@ -222,6 +225,15 @@ class Trace:
         return hashlib.sha256(json.dumps([self.choices, events, self.writes]).encode()).hexdigest()[:16]
 
 
+@dataclass(frozen=True, slots=True)
+class RunState:
+    """The state of a run. Runs of the same fault with the same state continue identically."""
+
+    fingerprint: str
+    ignored_outages: tuple[Server, ...] | None
+    """The servers that were down when the procedure made a change. They decide only who causes a later quorum loss."""
+
+
 def run_traced(case: Case) -> tuple[RunSummary, tuple[Edit, ...]]:
     """Simulate ``case``, and return its summary and every random choice that differed from the default."""
     tape = case.tape()
@@ -306,10 +318,10 @@ class RehearsalRun:
         self._case = case
         self._injector.switch_case(case)
 
-    def send_state_to(self, receiver: Callable[[str], None]) -> None:
-        """Pass a fingerprint of the run's state to ``receiver`` before time first advances after the only fault.
+    def send_state_to(self, receiver: Callable[[RunState], None]) -> None:
+        """Pass the run's state to ``receiver`` before time first advances after the only fault.
 
-        Runs of the same fault with the same fingerprint continue identically. Not every run has such a moment.
+        Not every run has such a moment.
         """
 
         def send(operator_state: tuple[object, ...]) -> None:
@@ -318,7 +330,9 @@ class RehearsalRun:
             choices = len(tape.names) if tape.is_fault_free and not any(tape.taken) else (tape.names, tape.taken)
             violations = self._oracle.observer.monitor.violations, self._injector.monitor.violations
             state = operator_state, choices, sorted(trace.events), trace.lab_events, self._lab.fired(), violations
-            receiver(compute_fingerprint(state))
+            outages = self._oracle.context.outages.current
+            ignored = tuple(server for server, outage in outages.items() if outage.ignored_at < math.inf)
+            receiver(RunState(compute_fingerprint(state), ignored))
 
         self._injector.on_first_wait = send
 

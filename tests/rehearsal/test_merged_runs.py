@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from threading import Event
 
@@ -13,13 +14,13 @@ import pytest
 from harness.cluster import Database, Report
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import Label, PauseRollout, Remove, Step
+from harness.procedures.steps import Backup, Label, PauseRollout, Remove, Scale, SetEnv, Step
 from harness.rehearsal import forked_runs, merged_runs, single_run, worker_pool
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.operator_log import compute_fingerprint
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.merged_runs import Ending, KnownEndings, can_merge
-from harness.rehearsal.single_run import RunSummary, Trace
+from harness.rehearsal.single_run import RehearsalRun, RunSummary, Trace
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REPLACE = Case(PlanRequest("guarded", "replace", THIRD, spare=SPARE), ClusterSpec(members=3, spares=1))
@@ -104,9 +105,45 @@ def test_network_faults_before_and_after_kick_are_merged(fault: str, seed: int |
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_batch")
-def test_crashes_before_and_after_label_change_are_merged() -> None:
-    label = find_step(Label)
-    assert check_and_list_merged(list_cases([f"{label}:before", f"{label}:during"], f"crash@{SECOND}")) == [False, True]
+@pytest.mark.parametrize("kind", [Label, SetEnv, Scale])
+def test_crashes_before_and_after_patch_are_merged(kind: type[Step]) -> None:
+    patch = find_step(kind)
+    assert check_and_list_merged(list_cases([f"{patch}:before", f"{patch}:during"], f"crash@{SECOND}")) == [False, True]
+
+
+@pytest.mark.slow
+def test_result_with_quorum_loss_is_shared_only_if_same_outages_were_ignored() -> None:
+    scale = find_step(Scale)
+    cases, known = list_cases([f"{scale}:before", f"{scale}:during"], f"crash@{SECOND}"), KnownEndings()
+    states = []
+    for case in cases:
+        with closing(open_lab(case, tape=(tape := case.tape()))) as lab:
+            trial = RehearsalRun(case, lab, tape, reached=lambda _is_due: None)
+            trial.send_state_to(states.append)
+            trial.execute()
+            summary = trial.summary(0.0)
+    before, during = states
+    assert before.fingerprint == during.fingerprint
+    known.add(Ending.of(during, replace(summary, lowest=-1), trial.trace()))
+    assert known.find(cases[1], during) is not None
+    assert known.find(cases[0], before) is None
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+def test_queries_of_finished_step_do_not_prevent_merge() -> None:
+    """The crash changes the pod that takes the backup."""
+    backup = find_step(Backup)
+    cases = list_cases([f"{backup}:before", f"{backup + 1}:before"], f"crash@{SECOND}")
+    assert check_and_list_merged(cases) == [False, True]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_batch")
+def test_runs_are_not_merged_if_waiting_step_started_with_different_views() -> None:
+    second_kick = find_step(Remove) + 1
+    cases = list_cases([f"{second_kick}:before", f"{second_kick}:during"], f"crash@{SECOND}")
+    assert not any(check_and_list_merged(cases))
 
 
 @pytest.mark.slow

@@ -194,8 +194,6 @@ class FaultInjector(ExecutorWrapper):
         """The active lost-lock, slow-response and clock faults, each with its start time."""
         self._rollout_resumed = False
         self._view_before_step: ClusterView | None = None
-        self._first_view_of_step: ClusterView | None = None
-        """The first view that the current step gets. Unlike the view before the step, it follows the step's fault."""
         self._view_before_previous_step: ClusterView | None = None
         self._awaiting_election: list[PlannedFault] = []
         self._awaiting_role: list[PlannedFault] = []
@@ -228,7 +226,7 @@ class FaultInjector(ExecutorWrapper):
         """Record a progress event of the runner and inject the faults that are due."""
         self._timeline.log_progress(progress)
         if self._log is not None:
-            self._log.record(progress.kind, progress.number, progress.text)
+            self._log.record(progress.kind, progress.text, is_local_to_step=True)
         for injected in self._injected:
             injected.update_context()
         self._command = progress.step if isinstance(progress.step, RunCommand) and progress.kind == "started" else None
@@ -242,10 +240,10 @@ class FaultInjector(ExecutorWrapper):
                 self._end_without_effect()
             self._expect_election(getattr(progress.step, "database", None))
             if self._log is not None:
-                self._first_view_of_step = self._lab.view()
-                if progress.number == 1:  # The runner and the properties compare later views with the first one.
-                    self._log.record(self._first_view_of_step)
+                self._log.start_step(progress.number)
         elif progress.kind in ("done", "skipped"):
+            if self._log is not None:
+                self._log.record(progress.kind, progress.number)
             if progress.kind == "done":
                 self.monitor.check_completion(self._lab.view())
             self._last_step_done = progress.number == progress.total
@@ -416,8 +414,8 @@ class FaultInjector(ExecutorWrapper):
             return
         self._close_log()
         if self.on_first_wait is not None and self._injected[0].at == self._lab.now():
-            log.record(reason, seconds, self._first_view_of_step, self._lab.view())
-            self.on_first_wait((*log.entries, self.fault_contexts, self.effects))
+            log.record(reason, seconds, self._lab.view())
+            self.on_first_wait((*log.entries, *log.step_entries, self.fault_contexts, self.effects))
 
     def _close_log(self) -> None:
         self._log, self.inner = None, self._lab

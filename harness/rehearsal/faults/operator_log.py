@@ -13,7 +13,6 @@ from functools import cache
 from operator import attrgetter
 from typing import Any
 
-from harness.cluster import CENTRAL
 from harness.executor import LabExecutor
 from harness.runner.executor_wrapper import ExecutorCall
 
@@ -42,18 +41,29 @@ class OperatorLog:
         self.faulty_machine = ""
         """The node whose processes or disk the fault affects. It is "" for a fault of the network or the operator."""
         self.entries: list[tuple[object, ...]] = []
+        self.step_entries: list[tuple[object, ...]] = []
+        """The observations of the current step. They can affect later steps only through that step's changes."""
         self._at = inner.now()
 
-    def record(self, *entry: object) -> None:
+    def record(self, *entry: object, is_local_to_step: bool = False) -> None:
         if self._at != self.now():
             self._at = self.now()
             self.entries.clear()
-        self.entries.append(entry)
+            self.step_entries.clear()
+        (self.step_entries if is_local_to_step else self.entries).append(entry)
+
+    def start_step(self, number: int) -> None:
+        """Record the first view of a step. Call this after injecting the faults that precede the step."""
+        self.step_entries.clear()
+        # The runner and the properties compare later views with the first one of the run.
+        self.record(self.inner.view(), is_local_to_step=number > 1)
 
     def record_state_before(self, change: ExecutorCall[Any]) -> None:
-        """Record the cluster's state if ``change`` may affect a member, because the property checks then need it."""
-        is_client_setting = change.method_name == "set_env" and CENTRAL not in change.arguments[:2]
-        if not (is_client_setting or change.method_name in ("annotate_pod", "label_node", "patch_rollout", "pause")):
+        """Record the cluster's state if the property checks of ``change`` can remember it.
+
+        The checks of a patch leave only violations and ignored outages, which a run's state includes anyway.
+        """
+        if change.method_name not in _OBJECT_PATCHES:
             self.record(self.inner.view())
 
     def __getattr__(self, name: str) -> Any:
@@ -63,9 +73,9 @@ class OperatorLog:
 
         def call(*ordered: Any, **options: Any) -> Any:
             follows_fault = self.has_fault and self._depends_on_order(name, (*ordered, *options.values()))
-            self.record(name, ordered, options, follows_fault)
+            self.record(name, ordered, options, follows_fault, is_local_to_step=name in _QUERIES)
             result = method(*ordered, **options)
-            self.record(result)
+            self.record(result, is_local_to_step=name in _QUERIES)
             return result
 
         return call
