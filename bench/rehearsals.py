@@ -5,8 +5,8 @@ Usage:
 
 The benchmark measures the first round, or all single faults with ``--every``. With ``--sample``, it extrapolates from
 about N runs. A sample includes either all or none of the runs with the same fault, node and simulated time, because
-those can share their result. With fewer than 100 runs, the ratios can be off by a third. The two checkouts alternate,
-so that other load on the machine affects both equally.
+those can share their result. A ratio from 400 runs can still be off by a fifth, so use all runs for a figure that you
+publish. The two checkouts alternate, so that other load on the machine affects both equally.
 """
 
 from __future__ import annotations
