@@ -225,6 +225,12 @@ def test_unedited_export_runs_without_most_workers(cluster_file: str, form: str,
     assert "104 restarts with flow handover, 0 without, at most 1 at a time, derived for 97 workers" in result.stdout
 
 
+@pytest.mark.slow
+def test_json_of_single_run_counts_omitted_workers(cluster_file: str) -> None:
+    result = ovnswap("rehearse", *CHANGE, cluster_file, "--no-faults", "-o", "json")
+    assert json.loads(result.stdout)["omittedWorkers"] == 97
+
+
 def test_edited_export_runs_with_all_workers() -> None:
     plan, _ = plan_in_lab(Case(REPLACE, CLUSTER))
     for exported_steps, omitted in ((plan.steps, 13), (plan.steps[1:], 0)):

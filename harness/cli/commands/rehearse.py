@@ -66,7 +66,7 @@ lazy from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, Re
 lazy from harness.rehearsal.case import Case, PlannedFault
 lazy from harness.rehearsal.control_run import Controls
 lazy from harness.rehearsal.faults import catalogue
-lazy from harness.rehearsal.lab_setup import open_lab
+lazy from harness.rehearsal.lab_setup import count_omitted_workers, open_lab
 lazy from harness.rehearsal.ovs_bugs import explain_ovs_bug
 lazy from harness.rehearsal.rebind import translate_to_backend
 lazy from harness.rehearsal.replay import replay_case
@@ -625,6 +625,7 @@ def run_once(
         "kind": "RehearsalRun",
         **summary_data(summary, replay_arguments),
         "ovsBug": ovs_bug or None,
+        "omittedWorkers": count_omitted_workers(case),
         **serialize_releases(case.spec.versions),
         **serialize_uncopied(case.spec),
     }
