@@ -55,9 +55,8 @@ def _format_steps(numbers: Sequence[int], noun: str) -> str:
 def _describe_cost(cost: FailureCost) -> str:
     if not cost.runs:
         return "a member that fails at such a time costs quorum; no run has measured for how long"
-    parts = [
-        f"a fault on a member at such a time cost quorum in {cost.quorum_losses} of {count_noun(cost.runs, 'run')}"
-    ]
+    runs = count_noun(cost.runs, "run")
+    parts = [f"a fault on a member at such a time left too few members running in {cost.quorum_losses} of {runs}"]
     if cost.longest_outage:
         name, outage = max(cost.longest_outage.items(), key=lambda item: item[1].without)
         if outage.without:
