@@ -231,7 +231,10 @@ class RunState:
 
     fingerprint: str
     ignored_outages: tuple[Server, ...] | None
-    """The servers that were down when the procedure made a change. They decide only who causes a later quorum loss."""
+    """The servers that were down when the procedure made a change, or None to match any such servers.
+
+    They decide only who is responsible for a later quorum loss.
+    """
 
 
 def run_traced(case: Case) -> tuple[RunSummary, tuple[Edit, ...]]:

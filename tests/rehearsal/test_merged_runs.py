@@ -11,6 +11,7 @@ from threading import Event
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database, Report
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
@@ -82,7 +83,7 @@ def test_lost_answers_are_merged_only_if_same_response_is_lost() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_batch")
-def test_disk_faults_before_and_after_kick_are_merged_only_on_follower() -> None:
+def test_faults_before_and_after_kick_are_not_merged() -> None:
     """The leader's view is the same in both runs, but it writes the kick to its disk."""
     kick = find_step(Remove) + 1  # The first kick also changes the number of members that a run records for its fault.
     cases = [
@@ -90,17 +91,17 @@ def test_disk_faults_before_and_after_kick_are_merged_only_on_follower() -> None
         for node in (FIRST, SECOND)
         for case in list_cases([f"{kick}:before", f"{kick}:during"], f"slow-disk@{node}")
     ]
-    assert check_and_list_merged(cases) == [False, False, False, True]
+    assert not any(check_and_list_merged(cases))
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_batch")
-@pytest.mark.parametrize("seed", [None, 4])
-@pytest.mark.parametrize("fault", [f"one-way@{FIRST}", f"sb-only@{SECOND}", f"delay@{THIRD}"])
-def test_network_faults_before_and_after_kick_are_merged(fault: str, seed: int | None) -> None:
-    second_kick = find_step(Remove) + 1
-    cases = list_cases([f"{second_kick}:before", f"{second_kick}:during"], fault, replace(REPLACE, seed=seed))
-    assert check_and_list_merged(cases) == [False, True]
+def test_partitions_before_and_after_kick_of_stale_member_keep_their_own_stalls() -> None:
+    """The kick makes the leader connect to that address again, which succeeds only before the partition."""
+    spec = ClusterSpec(spares=1, begin=(("wipe", THIRD),), versions=V1_13_OVS_3_1)
+    repair = Case(PlanRequest("guarded", "repair", THIRD), spec)
+    before, during = worker_pool.run(list_cases(["3:before", "3:during"], f"partition@{THIRD}", repair))
+    assert max(during.stalls) > max(before.stalls) + 10
 
 
 @pytest.mark.slow

@@ -15,15 +15,7 @@ from functools import partial
 from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.faults import (
-    CLEARING_FAULTS,
-    LATENT_FAULTS,
-    NETWORK_FAULTS,
-    Fault,
-    FaultKind,
-    FaultPlan,
-    TimedFault,
-)
+from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.commands import require_command_log
@@ -504,7 +496,6 @@ class FaultInjector(ExecutorWrapper):
         self._injected.append(injected)
         if self._log is not None:
             self._log.has_fault = True
-            self._log.faulty_machine = "" if fault.kinds <= NETWORK_FAULTS else node
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
         if fault.operator_fault is None:
             self._inject_node_fault(fault, injected, node)

@@ -23,23 +23,20 @@ _QUERIES = (
     *("last_file_check_error", "backup"),
 )
 """The methods that change nothing in a simulated lab."""
-_NODE_COMMANDS = ("kick", "move_leadership", "remove_directory", "set_aside", "remove_chassis")
-"""The methods that change only the node that they name. Its messages reach the network and the other nodes later."""
 
 
 class OperatorLog:
     """A proxy for the lab ``inner`` that records each call with its result.
 
-    If no time passes in between, a fault has the same effect before and after a query, the patch of an object, or a
-    command on another machine. For every other call, the record includes whether the fault came first.
+    A fault has the same effect before and after a query or the patch of an object, if no time passes in between. For
+    every other call, the record includes whether the fault came first. Even a fault on another node can matter, because
+    a kick can make the leader open a connection immediately.
     """
 
     def __init__(self, inner: LabExecutor) -> None:
         self.inner = inner
         self.now = inner.now
         self.has_fault = False
-        self.faulty_machine = ""
-        """The node whose processes or disk the fault affects. It is "" for a fault of the network or the operator."""
         self.entries: list[tuple[object, ...]] = []
         self.step_entries: list[tuple[object, ...]] = []
         """The observations of the current step. They can affect later steps only through that step's changes."""
@@ -72,18 +69,13 @@ class OperatorLog:
             return method
 
         def call(*ordered: Any, **options: Any) -> Any:
-            follows_fault = self.has_fault and self._depends_on_order(name, (*ordered, *options.values()))
+            follows_fault = self.has_fault and name not in _OBJECT_PATCHES and name not in _QUERIES
             self.record(name, ordered, options, follows_fault, is_local_to_step=name in _QUERIES)
             result = method(*ordered, **options)
             self.record(result, is_local_to_step=name in _QUERIES)
             return result
 
         return call
-
-    def _depends_on_order(self, name: str, arguments: tuple[object, ...]) -> bool:
-        if name in _NODE_COMMANDS:
-            return self.faulty_machine in arguments
-        return name not in _OBJECT_PATCHES and name not in _QUERIES
 
 
 def compute_fingerprint(value: object) -> str:
