@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import product
@@ -139,8 +139,12 @@ class FaultHistory:
 
     def __init__(self) -> None:
         self._periods: dict[str, list[FaultPeriod]] = {}
+        self._partitions: list[tuple[FaultPeriod, frozenset[str]]] = []
+        """Each fault that cuts Raft connections completely, with its hosts."""
+        self.link_changes: list[float] = []
+        """The times at which those faults have started or ended."""
 
-    def record(self, at: float, fault: Fault, hosts: Iterable[str]) -> None:
+    def record(self, at: float, fault: Fault, hosts: Sequence[str]) -> None:
         """Record a fault that had an effect. HEAL names no host, and ends the network faults of all."""
         kind, properties = fault.kind, FAULT_PROPERTIES[fault.kind]
         if kind in CLEARING_FAULTS:
@@ -152,6 +156,11 @@ class FaultHistory:
             is_lasting = properties.replaces_files or properties.ended_by is not None
             for host in hosts:
                 self._periods.setdefault(host, []).append(FaultPeriod(fault, at, math.inf if is_lasting else at))
+        if hosts and properties.partitioned_databases and kind is not FaultKind.LOSS:
+            self._partitions.append((self._periods[hosts[0]][-1], frozenset(hosts)))
+            self.link_changes.append(at)
+        elif kind is FaultKind.HEAL and self._partitions:
+            self.link_changes.append(at)
 
     def list_periods(self, host: str) -> list[FaultPeriod]:
         """Return the faults of ``host`` in the order of their start."""
@@ -161,6 +170,19 @@ class FaultHistory:
         """Return whether a fault drops Raft traffic of the server on ``host`` at the time ``at``."""
         active = (period.fault.kind for period in self.list_periods(host) if period.overlaps(at, at))
         return any(database in FAULT_PROPERTIES[kind].partitioned_databases for kind in active)
+
+    def is_link_cut(self, host: str, other: str, database: Database, at: float) -> bool:
+        """Return whether the servers on two hosts cannot exchange any Raft messages at the time ``at``."""
+        cuts: set[FaultKind] = set()
+        for period, named in self._partitions if host != other else ():
+            kind, named_ends = period.fault.kind, len(named & {host, other})
+            if not period.start <= at < period.end:
+                continue
+            if named_ends == (2 if kind is FaultKind.BRIDGE else 1):
+                cuts.add(kind)
+            elif named_ends == 2 and kind in (FaultKind.PARTITION, FaultKind.ONE_WAY):
+                cuts &= {FaultKind.NB_CUT, FaultKind.SB_CUT}  # These two faults reconnect the nodes that they name.
+        return any(database in FAULT_PROPERTIES[kind].partitioned_databases for kind in cuts)
 
     def find_cause_of_stop(
         self, host: str, *, started_at: float, stopped_at: float, was_requested: bool

@@ -152,7 +152,8 @@ class _SharedRun:
         # The report of a failure names the injection point, so each failing case runs to its end.
         if self._state is None or summary.has_failed:
             self._send_and_exit(summary)
-        self._send_and_exit(summary, Ending.of(self._state, summary, self._trial.trace()))
+        ending = Ending.of(self._state, summary, self._trial.trace(), has_judged_loss=self._trial.has_judged_loss)
+        self._send_and_exit(summary, ending)
 
     def _send_and_exit(self, summary: RunSummary, ending: Ending | None = None) -> NoReturn:
         assert self._result_fd is not None, "only a child has a result"

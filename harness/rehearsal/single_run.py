@@ -34,6 +34,7 @@ from harness.invariants.base import (
 )
 from harness.invariants.liveness import describe_blocked_ports, describe_missing_writes
 from harness.invariants.outages import Server
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.procedures import mutations
 from harness.procedures.custom.own_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
@@ -347,6 +348,11 @@ class RehearsalRun:
     def history(self) -> History | None:
         """Return the client's write history, or None until :meth:`execute` has finished."""
         return self._history
+
+    @property
+    def has_judged_loss(self) -> bool:
+        """Whether too few servers were running at some time, so that P2 had to decide who was responsible."""
+        return any(sample.margin < 0 for sample in self._oracle.monitor.get_property(WorstMargin).samples)
 
     # -- Execution --
 

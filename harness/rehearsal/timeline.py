@@ -23,7 +23,7 @@ class Timeline:
     def __init__(self, observer: Observer, recorder: RunRecorder | None = None) -> None:
         self._observer = observer
         self._recorder = recorder
-        self._margin = observer.monitor.get_property(WorstMargin)
+        self._meter = observer.monitor.get_property(WorstMargin).meter
         self._view: ClusterView | None = None
         self._leaders: dict[Database, str | None] = {}
         self._has_fault = False
@@ -40,22 +40,22 @@ class Timeline:
     @property
     def seconds_at_zero_tolerance(self) -> float:
         """Return the time during which the weaker database had quorum, but could not tolerate a failure."""
-        return self._margin.seconds_at_zero_tolerance + self._omitted_seconds_at_zero
+        return self._meter.seconds_at_zero_tolerance + self._omitted_seconds_at_zero
 
     @property
     def seconds_without_quorum(self) -> float:
         """Return the time during which at least one database had no quorum."""
-        return self._margin.seconds_without_quorum
+        return self._meter.seconds_without_quorum
 
     @property
     def seconds_unobserved(self) -> float:
         """Return the time during which it is unknown whether both databases had quorum."""
-        return self._margin.seconds_unobserved
+        return self._meter.seconds_unobserved
 
     @property
     def lowest_tolerance(self) -> int:
         """Return the lowest number of server failures that either database could tolerate during the run."""
-        return min(self._margin.lowest.values(), default=99)
+        return min(self._meter.lowest.values(), default=99)
 
     def log_event(self, at: float, description: str, kind: MarkKind = MarkKind.RUN) -> None:
         self.add_event(Event(at, description), kind)

@@ -143,6 +143,7 @@ class Observer:
         self.read_switch_restarts = lab.watch_switches()
         self._read_quorum = lab.watch_quorum()
         self._recorder: RunRecorder | None = None
+        self._forwarded_samples = 0
         monitor.context.has_quorum_events = self._read_quorum is not None
         if pod_stops is not None and self._read_quorum is not None:
             monitor.context.outages.has_pod_stops = True
@@ -170,6 +171,7 @@ class Observer:
         if self.trace is not None:
             self.trace.record_poll(view)
         self.monitor.observe(view, tells_raft=not self._has_ordered_events)
+        self._forward_quorum()
 
     def current_view(self) -> ClusterView:
         """Return the current state of the cluster.
@@ -197,9 +199,13 @@ class Observer:
         if self._read_quorum is not None and (samples := self._read_quorum()):
             self._forward_pod_stops()
             self.monitor.record_quorum(samples)
-            if self._recorder is not None:
-                for sample in samples:
-                    self._recorder.record_quorum(sample)
+            self._forward_quorum()
+
+    def _forward_quorum(self) -> None:
+        if self._recorder is not None and self._recorder.has_quorum_events:
+            for sample in self.monitor.get_property(WorstMargin).meter.samples[self._forwarded_samples :]:
+                self._forwarded_samples += 1
+                self._recorder.record_quorum(sample)
 
     def _forward_pod_stops(self) -> None:
         for stop in (self.lab.pod_stops() or ())[self._forwarded_pod_stops :]:
@@ -384,7 +390,7 @@ class MonitoredExecutor(ObservedExecutor):
         self._recorder = recorder
         if recorder is not None:
             self.observer.send_quorum_to(recorder)
-        self._margin = self.monitor.get_property(WorstMargin)
+        self._meter = self.monitor.get_property(WorstMargin).meter
         self.before: ClusterView | None = None
         # This session also runs on real clusters, where an unexpected node failure cannot be distinguished from a bug.
         # Quorum loss is therefore logged, but never counts as a violation.
@@ -397,7 +403,7 @@ class MonitoredExecutor(ObservedExecutor):
 
     @property
     def lowest_tolerance(self) -> dict[str, int]:
-        return {database.value: margin for database, margin in self._margin.lowest.items()}
+        return {database.value: margin for database, margin in self._meter.lowest.items()}
 
     def record_initial_state(self, view: ClusterView) -> None:
         """Record the initial state of the cluster."""
@@ -417,7 +423,7 @@ class MonitoredExecutor(ObservedExecutor):
         self.observer.look(view)
         if self._recorder is not None:
             self._recorder.observe(with_lab_reports(view))
-        self._on_margins({database.value: margin for database, margin in self._margin.margins.items()})
+        self._on_margins({database.value: margin for database, margin in self._meter.margins.items()})
         return view
 
     def sleep(self, seconds: float) -> None:

@@ -219,7 +219,7 @@ def _explain_too_few_writes(outcome: Outcome) -> str:
 
 
 def assert_quorum_never_lost(outcome: Outcome) -> None:
-    """Assert that a majority of the voters of nb and sb was always running. No procedure or fault is exempt."""
+    """Assert that nb and sb always had quorum. No procedure or fault is exempt, not even a partition."""
     __tracebackhide__ = True
     if outcome.worst_margin >= 0:
         return

@@ -68,7 +68,7 @@ def has_recovered(view: ClusterView) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class QuorumLoss:
-    """The start of a period in which fewer than a majority of a database's voters were running.
+    """The start of a period in which fewer than a majority of a database's voters were running and connected.
 
     ``at`` is in seconds on the executor's clock, and ``step`` is the number of the most recently started step, counted
     from 1. It is 0 if no plan is running.
@@ -80,10 +80,13 @@ class QuorumLoss:
     step_title: str
     running: int
     voters: int
+    partitioned: int = 0
 
     def __str__(self) -> str:
         step = f"in step {self.step} ({self.step_title})" if self.step else self.step_title
         counts = f"{self.running} of {self.voters} voters were running"
+        if self.partitioned:
+            counts += f", {self.partitioned} of them partitioned"
         return f"{self.database} lost quorum at {format_clock(self.at)}, {step}: {counts}"
 
 
@@ -232,10 +235,12 @@ class ScenarioExecutor(MonitoredExecutor):
         return replace(self._recorder.recording(self.name, verdict, (), self.history), explanation=self._explanation)
 
     def _record_quorum_losses(self) -> None:
-        for sample in self._margin.samples[self._recorded_samples :]:
+        for sample in self._meter.samples[self._recorded_samples :]:
             self._recorded_samples += 1
+            if not sample.is_observed:
+                continue
             if sample.margin < 0 <= self._margins.get(sample.database, 0):
-                counts = len(sample.running), len(sample.members)
+                counts = len(sample.running), len(sample.members), len(sample.partitioned)
                 self.quorum_losses.append(QuorumLoss(sample.database, sample.at, *self._step, *counts))
             self._margins[sample.database] = sample.margin
             self.worst = min(self.worst, sample.margin)

@@ -152,7 +152,7 @@ def test_stopping_two_members_fails_soon_after_exempt_loss(cluster):
 def test_stop_passes_if_fault_is_too_recent_to_notice(cluster, kind):
     run = delete_after_fault(cluster, kind, 0.1)
     assert not list_violated(run)
-    assert bool(run.outcome.quorum_losses) is (kind in STOPS_SERVER)
+    assert bool(run.outcome.quorum_losses) is (kind in {*STOPS_SERVER, *DISCONNECTS_SERVER})
 
 
 @each_kind

@@ -71,11 +71,11 @@ def test_outage_that_starts_and_ends_during_sleep_is_measured(lab):
     stop, resume = Fault(FaultKind.PAUSE, (B, C)), Fault(FaultKind.RESUME, (B, C))
     lab.arm(FaultPlan((TimedFault(2.0, stop), TimedFault(5.0, resume))))
     ObservedExecutor(lab, observer).sleep(20.0)
-    lab.wait(lambda: observer.look(lab.view()) or margin.margins[Database.NB] == 1, 300.0, "all servers to run")
-    assert margin.lowest[Database.NB] == -1
-    assert margin.seconds_without_quorum > 0
+    lab.wait(lambda: observer.look(lab.view()) or margin.meter.margins[Database.NB] == 1, 300.0, "all servers to run")
+    assert margin.meter.lowest[Database.NB] == -1
+    assert margin.meter.seconds_without_quorum > 0
     if lab.name == "sim":  # Real servers run on a real clock, and no test is timed.
-        assert margin.seconds_without_quorum == pytest.approx(3.0)
+        assert margin.meter.seconds_without_quorum == pytest.approx(3.0)
 
 
 def test_kick_that_leaves_too_few_running_members_is_quorum_loss(lab):
@@ -85,8 +85,10 @@ def test_kick_that_leaves_too_few_running_members_is_quorum_loss(lab):
     assert lab.inject(Fault(FaultKind.NODE_DOWN, (down,)))
     observer, margin = observe(lab)
     assert lab.kick(Database.NB, leader, server).ok
-    lab.wait(lambda: ObservedExecutor(lab, observer).sleep(2.0) or margin.margins[Database.NB] < 0, 60.0, "the loss")
-    assert margin.margins[Database.SB] == 0
+    lab.wait(
+        lambda: ObservedExecutor(lab, observer).sleep(2.0) or margin.meter.margins[Database.NB] < 0, 60.0, "the loss"
+    )
+    assert margin.meter.margins[Database.SB] == 0
 
 
 def test_quorum_is_lost_when_no_server_is_left_to_respond():
@@ -119,7 +121,7 @@ def test_kick_from_two_members_is_not_quorum_loss(role):
         assert pair.kick(Database.NB, scenario.leader(pair, Database.NB), server).ok
         ObservedExecutor(pair, observer).sleep(15.0)
     assert len(margin.samples[-1].members) == 1
-    assert margin.lowest[Database.NB] == 0
+    assert margin.meter.lowest[Database.NB] == 0
 
 
 @pytest.mark.slow
@@ -163,7 +165,7 @@ def test_sleep_polls_backend_without_quorum_events(is_monitored):
     session.sleep(100.0)
     margin = session.observer.monitor.get_property(WorstMargin)
     assert list_margins(margin) == [1, -1, 1]
-    assert margin.seconds_without_quorum == pytest.approx(10.0, abs=executor.timing.poll)
+    assert margin.meter.seconds_without_quorum == pytest.approx(10.0, abs=executor.timing.poll)
 
 
 @pytest.mark.parametrize(("has_containers", "expected"), [(False, [1, -2]), (True, [1])])

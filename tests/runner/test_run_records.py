@@ -280,7 +280,8 @@ def test_wait_fetches_one_view_per_poll(condition_fetches_view):
 def test_monitor_exempts_quorum_loss_and_checks_leader_term_only_for_guarded_plans(procedure, monkeypatch):
     contexts, exemptions = [], []
     monitor = SimpleNamespace(
-        get_property=lambda _: None, context=SimpleNamespace(forgetful=set(), exempt_quorum_loss=exemptions.append)
+        get_property=lambda _: SimpleNamespace(meter=None),
+        context=SimpleNamespace(forgetful=set(), exempt_quorum_loss=exemptions.append),
     )
     monkeypatch.setattr("harness.runner.session.Monitor", lambda _all, context: contexts.append(context) or monitor)
     MonitoredExecutor(StubExecutor(healthy(3)), plan=plan_of(procedure=procedure))

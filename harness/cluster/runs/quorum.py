@@ -14,6 +14,7 @@ class QuorumSample(NamedTuple):
     """The members of ``database`` and the hosts of the running ones, from the time ``at`` until the next sample.
 
     If ``is_observed`` is false, the quorum during that time is unknown. The other fields repeat the last sample.
+    ``partitioned`` has the running servers that a partition separates from the others. Backends leave it empty.
     """
 
     at: float
@@ -21,11 +22,12 @@ class QuorumSample(NamedTuple):
     members: tuple[str, ...]
     running: frozenset[str]
     is_observed: bool = True
+    partitioned: frozenset[str] = frozenset()
 
     @property
     def margin(self) -> int:
         """The number of further server failures that the database can tolerate. It is negative without quorum."""
-        return Standing(self.members, self.running).margin
+        return Standing(self.members, self.running - self.partitioned).margin
 
     def with_running(self, hosts: Collection[str]) -> QuorumSample:
         """Return a copy in which the members at ``hosts`` are running too."""

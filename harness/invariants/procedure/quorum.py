@@ -33,6 +33,7 @@ from harness.invariants.actions import (
 from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.outages import FAULT_GRACE_SECONDS, Server, ServerOutage, StopMethod, StopRequest
 from harness.invariants.run_context import RunContext
+from harness.invariants.tolerance_meter import ToleranceMeter
 
 _NOTICE_SECONDS = 30.0
 """The age from which an outage must be known to a procedure that transfers leadership. Its checks come before that."""
@@ -259,8 +260,8 @@ class QuorumMargin(Invariant):
 class WorstMargin(Invariant):
     """Checks that the procedure itself never causes a quorum loss, and tracks each database's fault tolerance.
 
-    A database's margin is the number of further server failures that it can tolerate. It is negative without quorum.
-    :func:`is_loss_caused_by_fault` decides who is responsible for a loss.
+    The check counts the running servers, and :func:`is_loss_caused_by_fault` decides who is responsible for a loss.
+    The figures of ``meter`` also take partitions into account.
     """
 
     id = "P2"
@@ -269,25 +270,18 @@ class WorstMargin(Invariant):
     damage = Damage.QUORUM
 
     def begin(self) -> None:
-        self.margins: dict[Database, int] = {}
-        self.lowest: dict[Database, int] = {}
+        self.meter = ToleranceMeter(self.context.fault_history)
         self.excused: set[Database] = set()
         self.samples: list[QuorumSample] = []
         """Each change of a database's members, or of which of them are running, in order."""
-        self.seconds_at_zero_tolerance = 0.0
-        self.seconds_without_quorum = 0.0
-        self.seconds_unobserved = 0.0
-        """The time during which a database's quorum was unknown. The other two totals do not include it."""
-        self._unobserved: set[Database] = set()
         self._latest: dict[Database, QuorumSample] = {}
-        self._measured_until = 0.0
         self._lost_at: dict[Database, float] = {}
         self._seen_with_leader: set[Database] = set()
         self._empty_clusters: frozenset[str] | None = None
         """The IDs of the clusters that led at the start, although only a server outside them had the data."""
 
     def on_look(self, view: ClusterView) -> None:
-        self._measure_until(view.at)
+        self.meter.advance_to(view.at)
         if not self.context.has_quorum_events:
             self._derive_samples(view)
         self.context.outages.last_view = view
@@ -314,14 +308,12 @@ class WorstMargin(Invariant):
                 self.on_quorum(sample)
 
     def on_quorum(self, sample: QuorumSample) -> None:
-        self._measure_until(sample.at)
-        database, margin = sample.database, sample.margin
+        self.meter.record(sample)
         if not sample.is_observed:
-            self._unobserved.add(database)
             return
-        self._unobserved.discard(database)
+        database, margin = sample.database, sample.margin
         new_outages = self.context.outages.record_sample(sample)
-        before = self.margins.get(database, 0)
+        before = self._latest[database].margin if database in self._latest else 0
         if margin < 0 <= before:
             self._lost_at[database] = sample.at
             self._record_quorum_loss(sample, new_outages)
@@ -333,22 +325,6 @@ class WorstMargin(Invariant):
                 self.context.probes_fail_until = sample.at + FAULT_GRACE_SECONDS
         self.samples.append(sample)
         self._latest[database] = sample
-        self.margins[database] = margin
-        self.lowest[database] = min(margin, self.lowest.get(database, margin))
-
-    def _measure_until(self, at: float) -> None:
-        """Add the time since the last measurement to the total for the weaker database's current margin."""
-        if self.margins:
-            if at <= self._measured_until:
-                return
-            worst = min((margin for db, margin in self.margins.items() if db not in self._unobserved), default=0)
-            if worst < 0:
-                self.seconds_without_quorum += at - self._measured_until
-            elif self._unobserved:
-                self.seconds_unobserved += at - self._measured_until
-            elif worst == 0:
-                self.seconds_at_zero_tolerance += at - self._measured_until
-        self._measured_until = at
 
     def _needs_recovery(self) -> bool:
         """Return whether a fault's outage continues. nb and sb share their pods, so a recovery must stop both."""

@@ -56,7 +56,7 @@ def _describe_cost(cost: FailureCost) -> str:
     if not cost.runs:
         return "a member that fails at such a time costs quorum; no run has measured for how long"
     runs = count_noun(cost.runs, "run")
-    parts = [f"a fault on a member at such a time left too few members running in {cost.quorum_losses} of {runs}"]
+    parts = [f"a fault on a member at such a time cost quorum in {cost.quorum_losses} of {runs}"]
     if cost.longest_outage:
         name, outage = max(cost.longest_outage.items(), key=lambda item: item[1].without)
         if outage.without:

@@ -47,6 +47,12 @@ _TEMPORARY_CHANGES = ("pause", "patch_rollout")
 """The executor methods whose changes are correct in themselves, but must be undone before the plan ends."""
 
 
+def _find_recovery(loss: QuorumSample, samples: Sequence[QuorumSample]) -> float | None:
+    """Return the time at which the database had quorum again after ``loss``, which is one of ``samples``."""
+    later = (sample for sample in samples[samples.index(loss) :] if sample.database is loss.database)
+    return next((sample.at for sample in later if sample.margin >= 0), None)
+
+
 class FailureExplainer:
     """The explainer of the run that ``observer`` has traced. It does not query the cluster or advance its clock.
 
@@ -57,6 +63,7 @@ class FailureExplainer:
         assert observer.trace is not None, "the run must have been traced"
         self._trace: RunTrace = observer.trace
         self._samples = observer.monitor.get_property(WorstMargin).samples
+        self._meter = observer.monitor.get_property(WorstMargin).meter
         self._causes = CauseFinder(observer.lab, self._trace, self._samples, observer.last)
         self._ended = max(observer.monitor.context.at or 0.0, observer.last.at if observer.last is not None else 0.0)
         self._departing = observer.monitor.context.leaves
@@ -78,7 +85,13 @@ class FailureExplainer:
 
     def explain_first_quorum_loss(self) -> Explanation:
         """Explain the first quorum loss, even if it is exempt. The run must have had one."""
-        return self._explain_quorum_loss(next(sample for sample in self._samples if sample.margin < 0))
+        samples = [sample for sample in self._meter.samples if sample.is_observed]
+        loss = next(sample for sample in samples if sample.margin < 0)
+        if not loss.partitioned:
+            return self._explain_quorum_loss(loss)
+        events = *self._causes.list_faults(loss.at), *self._causes.list_recent_changes(loss.at, 2)
+        problem = self._describe_quorum_loss(loss, _find_recovery(loss, samples))
+        return self._assemble(problem, Cause(events=events), loss.at)
 
     def explain_stall(self, history: History, outage: WriteOutage | None = None) -> Explanation:
         """Explain ``outage``, or else the longest write stall in ``history``."""
@@ -147,11 +160,15 @@ class FailureExplainer:
                 lasting = (lasting or sample) if sample.margin < 0 else None
         return lasting or first
 
-    def _explain_quorum_loss(self, loss: QuorumSample) -> Explanation:
-        later = [sample for sample in self._samples[self._samples.index(loss) :] if sample.database is loss.database]
-        recovered_at = next((sample.at for sample in later if sample.margin >= 0), None)
+    def _describe_quorum_loss(self, loss: QuorumSample, recovered_at: float | None) -> str:
         counts = f"{len(loss.running)} of {len(loss.members)} voters running"
-        problem = f"{describe_quorum_loss(loss.database, loss.at, recovered_at, self._ended)} ({counts})"
+        if loss.partitioned:
+            counts += f", {len(loss.partitioned)} of them partitioned"
+        return f"{describe_quorum_loss(loss.database, loss.at, recovered_at, self._ended)} ({counts})"
+
+    def _explain_quorum_loss(self, loss: QuorumSample) -> Explanation:
+        recovered_at = _find_recovery(loss, self._samples)
+        problem = self._describe_quorum_loss(loss, recovered_at)
         cause = self._causes.explain_quorum_loss(loss)
         if recovered_at is None:
             cause = self._causes.add_misplaced_pod(cause, loss, self._ended)

@@ -112,7 +112,7 @@ def test_time_without_quorum_matches_write_stall_when_node_freezes(
             session.view()
 
     stall = max(after - before for before, after in itertools.pairwise(times))
-    measured, unobserved = margin.seconds_without_quorum, margin.seconds_unobserved
+    measured, unobserved = margin.meter.seconds_without_quorum, margin.meter.seconds_unobserved
     print(f"stall: {stall:.1f} s, no quorum: {measured:.1f} s, unobserved: {unobserved:.1f} s")
     assert stall > FREEZE_SECONDS - 1
     assert measured <= stall + TOLERANCE

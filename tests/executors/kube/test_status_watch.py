@@ -122,7 +122,7 @@ def test_server_that_is_busy_beyond_query_timeout_does_not_cost_quorum(lab, sess
     assert not any(report.query_failed for report in session.view().reports)
     session.sleep(25)
     assert session.lowest_tolerance == {"nb": 0, "sb": 0}
-    assert get_margin(session).margins == dict.fromkeys(DATABASES, 1)
+    assert get_margin(session).meter.margins == dict.fromkeys(DATABASES, 1)
 
 
 def test_busy_server_is_not_reported_as_quorum_loss(lab, real, session, recorder, monkeypatch):
@@ -132,8 +132,8 @@ def test_busy_server_is_not_reported_as_quorum_loss(lab, real, session, recorder
     session.view()
     session.sleep(6)
     assert session.lowest_tolerance == {"nb": 0, "sb": 0}
-    assert get_margin(session).seconds_without_quorum == 0
-    assert get_margin(session).seconds_unobserved > 0
+    assert get_margin(session).meter.seconds_without_quorum == 0
+    assert get_margin(session).meter.seconds_unobserved > 0
 
 
 @pytest.mark.slow
@@ -147,8 +147,8 @@ def test_quorum_loss_from_frozen_node_is_measured(lab, real, session, down, froz
     lab.kube.clock.call_later(19.0, lambda: thaw(lab, real, frozen))
     session.sleep(35)
     margin = get_margin(session)
-    assert margin.seconds_without_quorum == pytest.approx(19.0, abs=2 * POLL_INTERVAL)
-    assert (margin.seconds_unobserved, session.lowest_tolerance) == (0, {"nb": -1, "sb": -1})
+    assert margin.meter.seconds_without_quorum == pytest.approx(19.0, abs=2 * POLL_INTERVAL)
+    assert (margin.meter.seconds_unobserved, session.lowest_tolerance) == (0, {"nb": -1, "sb": -1})
 
 
 def test_failed_execs_are_reported_as_unobserved_and_not_as_quorum_loss(real, session, recorder, monkeypatch):
@@ -167,7 +167,7 @@ def test_time_without_polls_is_unobserved(lab, session, pause, unobserved):
     lab.sleep(pause)
     session.view()
     session.sleep(10)
-    assert get_margin(session).seconds_unobserved == pytest.approx(unobserved)
+    assert get_margin(session).meter.seconds_unobserved == pytest.approx(unobserved)
 
 
 def test_period_is_unobserved_until_end_if_polls_never_resume(lab, real, session, recorder):
@@ -182,7 +182,7 @@ def test_time_before_session_is_not_unobserved(lab, real):
     lab.sleep(60)
     session = MonitoredExecutor(real)
     session.sleep(10)
-    assert get_margin(session).seconds_unobserved == 0
+    assert get_margin(session).meter.seconds_unobserved == 0
 
 
 def test_follower_cannot_confirm_loss_of_other_follower(lab):
@@ -212,7 +212,7 @@ def test_kind_executor_observes_quorum_while_sleeping(real, session):
     real.sleep(31.0)
     session.view()
     assert real.now() - started == pytest.approx(31.0)
-    assert get_margin(session).seconds_unobserved == 0
+    assert get_margin(session).meter.seconds_unobserved == 0
 
 
 @pytest.mark.parametrize(("delays", "is_observed"), [((6.0, 3.5, 6.0), True), ((20.0, 3.5, 20.0), False)])
