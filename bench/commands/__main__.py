@@ -84,6 +84,8 @@ def _prepare_environment(directory: Path) -> None:
     os.environ |= {"KUBECONFIG": str(directory / "absent"), "PYTHONPATH": str(ROOT), COMPILED_VARIABLE: "0"}
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(ROOT / ".make" / "bytecode"))
     subprocess.run([sys.executable, "-m", "compileall", "-q", str(ROOT / "harness")], check=True)
+    # A command in a lab is measured only once, so the bytecode of its libraries must be cached already.
+    subprocess.run([sys.executable, "-c", "import harness.executors.kube.executor"], check=True)
 
 
 def main() -> int:

@@ -497,11 +497,8 @@ def _has_exited(holder: LeaseHolder) -> bool:
 
 
 def _format_microtime(moment_: datetime) -> str:
-    """Format a time as a Kubernetes MicroTime with a nonzero fraction.
-
-    Some client releases omit a zero fraction, and the API server rejects the resulting timestamp.
-    """
-    return moment_.replace(microsecond=moment_.microsecond or 1).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    """Format a time as a Kubernetes MicroTime. The API server requires all six digits, even if they are zero."""
+    return moment_.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def reservation_id(nodes: Sequence[str]) -> str:

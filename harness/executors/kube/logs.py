@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from kubernetes import client
 from kubernetes.client.exceptions import ApiException
 
 from harness.executor import Reply
@@ -17,6 +16,7 @@ from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.node_directory import find_mount, list_host_mounts
 from harness.executors.kube.pod_exec import ContainerRef
+from harness.executors.kube.routes import build_route
 
 READ_TIMEOUT = 3.0
 """Seconds to wait for the log. This is short because the run may have to pause a rollout in the meantime."""
@@ -41,17 +41,10 @@ def read_current(api: ApiServerClient, container: ContainerRef, lines: int) -> R
 
 def _read(api: ApiServerClient, container: ContainerRef, lines: int, *, previous: bool) -> Reply:
     """Request a log once, and never raise, because the log only helps with diagnosis."""
+    options = {"container": container.container, "previous": previous, "tail_lines": lines, "limit_bytes": MAX_BYTES}
+    route = build_route("core", "read_namespaced_pod_log", (container.pod, container.namespace), options)
     try:
-        response = client.CoreV1Api(api.client()).read_namespaced_pod_log(
-            container.pod,
-            container.namespace,
-            container=container.container,
-            previous=previous,
-            tail_lines=lines,
-            limit_bytes=MAX_BYTES,
-            _preload_content=False,
-            _request_timeout=(READ_TIMEOUT, READ_TIMEOUT),
-        )
+        response = api.send(route, (READ_TIMEOUT, READ_TIMEOUT))
         return Reply(0, response.data.decode(errors="replace").rstrip("\n"))
     except ApiException as error:
         if error.status == HTTPStatus.FORBIDDEN:

@@ -77,7 +77,7 @@ def scripted(real, commands):
 def api(monkeypatch):
     """Provide a client with a fake clock. Calls return or raise the items of ``answers``, and repeat the last one."""
     client = kube_api.ApiServerClient(SimpleNamespace(context="lab", server="nowhere"), patience=3.0)
-    client.answers, client.clock, client.notifications, client.client = [], [0.0], [], object
+    client.answers, client.clock, client.notifications = [], [0.0], []
     client.notify = client.notifications.append
 
     def send(*_, **_options):
@@ -89,7 +89,7 @@ def api(monkeypatch):
     def now():
         return sum(client.clock)
 
-    monkeypatch.setitem(kube_api._API_CLASSES, "core", lambda _client: SimpleNamespace(read_namespaced_pod=send))
+    client.send = send
     monkeypatch.setattr(kube_api, "time", SimpleNamespace(monotonic=now, time=now, sleep=client.clock.append))
     return client
 
@@ -124,7 +124,7 @@ NO_ROUTE = urllib3.exceptions.NewConnectionError(None, "no route")
 def test_request_error_indicates_whether_request_may_have_been_applied(api, error, status, sent, reason):
     api.answers = [error]
     with pytest.raises(ApiRequestError) as raised:
-        api.request("core", "read_namespaced_pod")
+        api.request("core", "read_namespaced_pod", "name", "namespace")
     assert (raised.value.status, raised.value.sent) == (status, sent)
     assert reason in raised.value.reason
 
@@ -132,7 +132,7 @@ def test_request_error_indicates_whether_request_may_have_been_applied(api, erro
 @pytest.mark.parametrize(("ahead", "skew"), [(2, 0), (3, 3)])
 def test_client_corrects_clock_skew_above_two_seconds(api, ahead, skew):
     api.answers = [response(ahead)]
-    api.request("core", "read_namespaced_pod")
+    api.request("core", "read_namespaced_pod", "name", "namespace")
     assert api.server_now().timestamp() == skew
 
 
@@ -152,7 +152,7 @@ def test_read_retries_unavailable_api_server_for_longer_once_change_was_sent(
 ):
     api.answers, api.has_sent_change = [api_error(status)], changed
     with pytest.raises(OvnswapError) as raised:
-        api.read("core", "read_namespaced_pod")
+        api.read("core", "read_namespaced_pod", "name", "namespace")
     assert (raised.type, sum(api.clock), len(api.notifications)) == (error, seconds, bool(seconds))
     assert message in str(raised.value)
 
@@ -162,7 +162,7 @@ def test_read_stops_retrying_after_one_timeout_until_api_server_responds_again(a
     for outcome in (api_error(503), api_error(503), response(), api_error(503)):
         api.answers, api.clock[:] = [outcome], []
         with pytest.raises(OvnswapError) if isinstance(outcome, Exception) else nullcontext():
-            api.read("core", "read_namespaced_pod")
+            api.read("core", "read_namespaced_pod", "name", "namespace")
         waited.append(sum(api.clock))
     assert waited == [3, 0, 0, 3]
 
@@ -588,7 +588,7 @@ def test_lease_shows_current_step_immediately_and_describes_holder(real):
     assert mentions(renewed, "wang", "here", "this-run", "noon", "3 of 9")
     assert (numbers_in(renewed), numbers_in(expired)) == ([7, 3, 9, 0], [7, 3, 9, 70])
     assert ("expired" in renewed, "expired" in expired) == (False, True)
-    assert lease._format_microtime(datetime(2026, 1, 1)) == "2026-01-01T00:00:00.000001Z"
+    assert lease._format_microtime(datetime(2026, 1, 1)) == "2026-01-01T00:00:00.000000Z"
 
 
 def test_daemon_thread_renews_lease_every_fifteen_seconds(real, monkeypatch):

@@ -23,6 +23,7 @@ import pytest
 
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
+from fake_kube.patches import STRATEGIC_MERGE_PATCH_TYPE
 from harness.cluster import Database, Versions
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.clock import LabClock
@@ -120,7 +121,7 @@ class LabApi(kube_api.ApiServerClient):
                 return self.objects.get(kind, namespace, name)
             if verb == "patch":
                 return self._requests.patch(
-                    target, options["_content_type"], json.dumps(rest[0]).encode(), response_options
+                    target, STRATEGIC_MERGE_PATCH_TYPE, json.dumps(rest[0]).encode(), response_options
                 )
             if verb == "replace":
                 return self._requests.replace(target, rest[0], response_options)

@@ -12,7 +12,6 @@ from harness.cluster import kube_objects
 from harness.executors.backend import ApiRequestError
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import docker
-from harness.executors.kube.api import STRATEGIC_MERGE
 from tests.support.conformance.kube.protocol import DEFAULT_TIMEOUT, NODES, Deletions, ObservedPod, WorkloadSpec
 
 NAMESPACE = "conformance"
@@ -182,7 +181,7 @@ class KindBackend:
         self._node(node, {"spec": {"unschedulable": on or None}})
 
     def _node(self, node: str, body: Object) -> None:
-        self._api.request("core", "patch_node", self._nodes[node], body, _content_type=STRATEGIC_MERGE)
+        self._api.request("core", "patch_node", self._nodes[node], body)
 
     def fail_probes(self, node: str, on: bool) -> None:
         path = f"{UNHEALTHY_DIR}/{self._app}"
@@ -197,7 +196,7 @@ class KindBackend:
 
     def _patch(self, spec: Object) -> None:
         method = f"patch_namespaced_{_KINDS[self._kind]}"
-        self._api.request("apps", method, NAME, NAMESPACE, {"spec": spec}, _content_type=STRATEGIC_MERGE)
+        self._api.request("apps", method, NAME, NAMESPACE, {"spec": spec})
 
     def scale(self, replicas: int) -> None:
         self._patch({"replicas": replicas})
