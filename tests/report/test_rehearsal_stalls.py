@@ -79,6 +79,11 @@ def test_stall_that_needs_repair_is_worse_than_longer_stall_that_ends() -> None:
     assert "until repair" in format_rehearsal(rehearsal)
 
 
+def test_single_run_states_its_time_without_quorum() -> None:
+    assert "45 s without quorum" in format_run_stalls(replace(NODE_LOSS, without=45.0))
+    assert "quorum" not in format_run_stalls(replace(NODE_LOSS, without=0.0))
+
+
 def test_stall_that_lab_ended_needs_repair_although_quorum_remained() -> None:
     split = faulty_run("15:before:node-loss@ams-1", stalls=(6.0, 65.0), stalls_until_repair=True)
     worst = rehearsal_data(build_rehearsal((split, NODE_LOSS)))["stalls"]["withFault"]

@@ -122,6 +122,8 @@ def format_run_stalls(summary: RunSummary) -> str:
     line = f"stalls: writes stopped for up to {nb:,.0f} s in nb and {sb:,.0f} s in sb"
     if summary.ends_without_quorum:
         return f"{line}; quorum does not return without a repair"
+    if round(summary.without):
+        line += f"; {summary.without:,.0f} s without quorum"
     if summary.stalls_until_repair:
         return f"{line}; without the lab's help, the stall lasts until repair"
     if summary.stalls_until_rerun:
