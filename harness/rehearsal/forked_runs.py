@@ -152,7 +152,9 @@ class _SharedRun:
         # The report of a failure names the injection point, so each failing case runs to its end.
         if self._state is None or summary.has_failed:
             self._send_and_exit(summary)
-        ending = Ending.of(self._state, summary, self._trial.trace(), has_judged_loss=self._trial.has_judged_loss)
+        ending = Ending.of(
+            self._state, summary, self._trial.trace(), has_checked_quorum_loss=self._trial.has_checked_quorum_loss
+        )
         self._send_and_exit(summary, ending)
 
     def _send_and_exit(self, summary: RunSummary, ending: Ending | None = None) -> NoReturn:

@@ -52,8 +52,8 @@ class Ending:
     packed_trace: bytes
 
     @classmethod
-    def of(cls, state: RunState, summary: RunSummary, trace: Trace, *, has_judged_loss: bool) -> Ending:
-        if not has_judged_loss:  # Only the blame for a quorum loss depends on which outages were ignored.
+    def of(cls, state: RunState, summary: RunSummary, trace: Trace, *, has_checked_quorum_loss: bool) -> Ending:
+        if not has_checked_quorum_loss:  # Only the blame for a quorum loss depends on which outages were ignored.
             state = replace(state, ignored_outages=None)
         return cls(state, summary, zlib.compress(pickle.dumps(trace), level=1))
 

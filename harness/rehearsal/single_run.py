@@ -350,7 +350,7 @@ class RehearsalRun:
         return self._history
 
     @property
-    def has_judged_loss(self) -> bool:
+    def has_checked_quorum_loss(self) -> bool:
         """Whether too few servers were running at some time, so that P2 had to decide who was responsible."""
         return any(sample.margin < 0 for sample in self._oracle.monitor.get_property(WorstMargin).samples)
 

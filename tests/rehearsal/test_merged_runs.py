@@ -125,7 +125,7 @@ def test_result_with_quorum_loss_is_shared_only_if_same_outages_were_ignored() -
             summary = trial.summary(0.0)
     before, during = states
     assert before.fingerprint == during.fingerprint
-    known.add(Ending.of(during, summary, trial.trace(), has_judged_loss=True))
+    known.add(Ending.of(during, summary, trial.trace(), has_checked_quorum_loss=True))
     assert known.find(cases[1], during) is not None
     assert known.find(cases[0], before) is None
 

@@ -261,7 +261,7 @@ class WorstMargin(Invariant):
     """Checks that the procedure itself never causes a quorum loss, and tracks each database's fault tolerance.
 
     The check counts the running servers, and :func:`is_loss_caused_by_fault` decides who is responsible for a loss.
-    The figures of ``meter`` also take partitions into account.
+    The measurements of ``meter`` also take partitions into account.
     """
 
     id = "P2"
