@@ -3,7 +3,7 @@
 import pytest
 
 from harness import Fault, FaultKind, scenario
-from harness.cluster import DATABASES, Database
+from harness.cluster import Database
 from harness.procedures.steps import CENTRAL
 
 on_simulator = pytest.mark.ovn(backends=["sim"])  # The other backends run only the installed OVS.
@@ -76,5 +76,7 @@ def test_cluster_survives_crash_of_leader(ovn):
         cluster.sleep(30)
 
     assert run.outcome.worst_margin == 0, "the crash should be visible, and should not cost quorum"
-    assert all(run.outcome.stall(database) < 60 for database in DATABASES)
+    assert run.outcome.stall(Database.NB) < 60
+    # ovn-northd backs off until it finds the new leaders. Those delays are not scaled with the clock of the ovsdb lab.
+    assert run.outcome.stall(Database.SB) < 60 + cluster.timing.northd_backoff
     scenario.assert_end(run.outcome)

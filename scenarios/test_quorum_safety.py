@@ -109,10 +109,6 @@ class ProcedureKeepsQuorum(Invariant):
                 self.report_violation(f"{database}: only {len(available)} of {len(voters)} voters are available")
 
 
-NORTHD_BACKOFF = 24.0
-"""The seconds for which ovn-northd's reconnection back-off can delay sb after a leader change."""
-
-
 def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], Plan], fault: NodeFault | None) -> int:
     """Run a procedure, assert that it was safe, and return the number of members at the end."""
     view = cluster.view()
@@ -122,7 +118,7 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
         # Without a fault, quorum must never be lost, and no write to nb may wait longer than one leader election.
         scenario.assert_quorum_never_lost(outcome)
         assert outcome.stall(Database.NB) <= cluster.timing.election
-        assert outcome.stall(Database.SB) <= cluster.timing.election + NORTHD_BACKOFF
+        assert outcome.stall(Database.SB) <= cluster.timing.election + cluster.timing.northd_backoff
     else:
         running_nodes = [node.name for node in view.nodes if node.ready]
         node, step = running_nodes[fault.node % len(running_nodes)], fault.step % len(plan.steps)
