@@ -157,6 +157,11 @@ def test_risk_names_affected_node_once(fault: str) -> None:
     assert risk.condition.count("node") == 1
 
 
+def test_risk_of_link_fault_names_node_as_one_end() -> None:
+    (risk,) = decide((faulty_run("1:before:bridge@ams-1", stalls=(3.0, 71.0)),), exposure=None).risks
+    assert mentions(risk.condition, "node's link")
+
+
 def test_risks_include_longest_quorum_loss() -> None:
     runs = (replace(CRASH, without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
     (risk,) = decide(runs, exposure=None).risks

@@ -223,7 +223,7 @@ _ALL_FAULTS = (
         order=GateOrder.BEFORE_STOP,
     ),
     _temporary_fault(
-        "bridge", "only the link between two members is down for 45 s", _F.BRIDGE, seconds=45.0, order=GateOrder.NORMAL
+        "bridge", "the node's link to one member is down for 45 s", _F.BRIDGE, seconds=45.0, order=GateOrder.NORMAL
     ),
     _temporary_fault(
         "delay", "the node's Raft traffic is delayed by 1 s for 45 s", _F.DELAY, seconds=45.0, order=GateOrder.LATE
