@@ -30,7 +30,7 @@ _DATA = re.compile(r'"kind":\s*"List"|^error: |-c ovn-central -- ovn-appctl -T '
 """A line that shows that the script has queried the cluster."""
 _SCRIPT_COMMAND = re.compile(r"\$ (?:date -u \+|kubectl (?:version|get|-n \S+ (?:exec|logs|get)) )")
 _FENCE = re.compile(r"(?:^|\s)(?:`{3,9}|~{3,9})[\w-]{0,20}\s*$")
-_TRAILER = re.compile(
+TRAILER = re.compile(
     r"(?:^|\s)(?:`{3,9}|~{3,9}|collect: done\. .{0,80}|(?:Shared c|C)onnection to \S+ closed\."
     r"|[\w.-]+@\S{1,200}[$#])\s*$"
 )
@@ -87,14 +87,9 @@ class UnwrappedText:
     def is_cluster_file(self) -> bool:
         """Whether the text is a cluster file, as opposed to a runbook that quotes some or all of one."""
         has_data = any(collection.has_data for collection in self.collections)
-        if not any(_has_text(line) for line in self.lines[: self.collections[0].start]):
+        if not any(has_text(line) for line in self.lines[: self.collections[0].start]):
             return has_data or not self.has_instructions
         return has_data and not self.has_instructions
-
-    def find_surrounding_line(self) -> int | None:
-        """Return the number of the first line with text that is not part of a collection, or None."""
-        indexes = _list_surrounding_indexes(self.collections)
-        return next((index + 1 for index in indexes if _has_text(self.lines[index])), None)
 
 
 @lru_cache(maxsize=1)  # Each stage of the reader asks for the same text, which can have many megabytes.
@@ -145,7 +140,8 @@ def _find_header(line: str) -> re.Match[str] | None:
     return None if is_mention else match
 
 
-def _has_text(line: str) -> bool:
+def has_text(line: str) -> bool:
+    """Return whether ``line`` is more than a blank line, an empty prompt or a code fence."""
     return line.strip() not in ("", "$") and not _FENCE.match(line.strip())
 
 
@@ -211,12 +207,12 @@ def _close_output(lines: list[str], start: int, end: int, *, has_data: bool) -> 
     for index in range(start + 1, end):
         if END_MARKER.search(lines[index]):
             return index + 1
-        if not has_data and not _has_text(lines[index]):
+        if not has_data and not has_text(lines[index]):
             break  # A runbook's own commands may follow a quoted header.
         if _SCRIPT_COMMAND.match(lines[index]):
             last_command = index
     for index in range(last_command + 1, end):
-        if _TRAILER.search(lines[index]):
+        if TRAILER.search(lines[index]):
             lines[index] = "$"  # An empty prompt starts a new section.
         if lines[index].startswith("$") or (not has_data and _INSTRUCTION.search(lines[index])):
             return index

@@ -9,7 +9,7 @@ import pytest
 from harness.cluster import NodeFiles
 from harness.cluster.file_states import FileSource
 from harness.errors import BadInput
-from harness.pasted.collect import redact
+from harness.pasted.collect.redaction import redact
 from harness.pasted.facts import gather_facts
 from harness.pasted.transcript import Text
 from tests.support.paths import TRANSCRIPTS_DIR

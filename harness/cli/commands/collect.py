@@ -11,7 +11,8 @@ from harness.errors import BadInput
 from harness.util.files import TextFiles, display_name
 lazy from harness.cli.inputs.files import expand_directories
 lazy from harness.cli.output import check_writable, write
-lazy from harness.pasted.collect import node_script, redact, script
+lazy from harness.pasted.collect import node_script, script
+lazy from harness.pasted.collect.redaction import redact
 
 
 @click.command(cls=SectionCommand)

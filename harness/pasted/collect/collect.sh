@@ -259,13 +259,19 @@ helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name CriticalAddonsOnly 
 node.kubernetes.io/not-ready node.kubernetes.io/unreachable kube-ovn-monitor kube-ovn/role node-role.kubernetes.io/control-plane node-role.kubernetes.io/master kubernetes.io/os
 kubernetes.io/arch app app.kubernetes.io/managed-by app.kubernetes.io/part-of pod-template-hash controller-revision-hash
 ovn-nb-leader ovn-sb-leader etc origin var lib run log data opt
-hostpath-init host-run-ovn host-config-ovn host-log-ovn'
+hostpath-init host-run-ovn host-config-ovn host-log-ovn usr local sbin tls single True False TRUE FALSE
+NODE_IPS OVN_DB_IPS ENABLE_SSL OVN_CENTRAL_MODE DB_CLUSTER_ADDR DYNAMIC_PEERS OVN_VERSION_COMPATIBILITY POD_IP'
 
-# Each name always gets the same placeholder, and placeholders sort like the originals. Names are identified by their
-# field in an object. Error messages are reduced to known phrases.
+# Each name always gets the same placeholder, and placeholders sort like the originals. Every string in an object counts
+# as a name, except in the fields that hold versions, times and states. Any other line is kept only if it has a known
+# format, and is otherwise reduced to known phrases. Unexpected text is therefore removed, instead of being published.
 redaction='
 function note(name, kind) {
-  if (name != "" && !(name in stays) && !(name in kinds) && name !~ /^[A-Z_0-9]+$/) kinds[name] = kind
+  if (name ~ / /) note_parts(name)
+  else if (name != "" && !(name in stays) && !(name in kinds) && (kind ~ /[46]/ || name !~ /^[0-9.:]+$/)) kinds[name] = kind
+}
+function note_parts(text,  parts, n) { # Record the names in a path or a list.
+  for (n = split(text, parts, /[][\/, ]/); n; n--) note(parts[n], "name")
 }
 function find(line, pattern, kind,  one) {
   while (match(line, pattern)) {
@@ -308,14 +314,14 @@ function swap(text,  whole, out, n) { # Replace the longest known names that sta
       if ((n == length(text) || substr(text, n + 1, 1) !~ /[A-Za-z0-9_]/) && substr(text, 1, n) in others) break
     if (n) out = out others[substr(text, 1, n)]
     else {
-      n = match(text, /[^A-Za-z0-9_]+/) ? RSTART + RLENGTH - 1 : length(text)
+      n = match(text, /[^A-Za-z0-9_]/) ? RSTART : length(text)
       out = out substr(text, 1, n)
     }
     text = substr(text, n + 1)
   }
   return swapped[whole] = out
 }
-function strings(line, renaming,  part, n, i, key, inside, out, one, names, m) { # Record or rename the strings in an object.
+function strings(line, renaming,  part, n, i, key, inside, out, one) { # Record or rename the strings in an object.
   n = split(line, part, "\"")
   out = part[1]
   for (i = 2; i < n; i += 2) {
@@ -325,11 +331,13 @@ function strings(line, renaming,  part, n, i, key, inside, out, one, names, m) {
       key = one
       if (inside) if (renaming) one = swap(one); else note(one, "name")
       else if (one ~ /^(labels|nodeSelector)$/) inside = 1
-    } else if (renaming) one = key == "image" ? "kube-ovn" release(one) : swap(one)
+    } else if (key == "image" && !inside) one = "kube-ovn" release(one)
+    else if (renaming) one = swap(one)
     else if (key == "nodeName" || (key == "name" && part[4] == "Node")) note(one, "node")
-    else if (key ~ /^(path|subPath|subPathExpr)$/) for (m = split(one, names, "/"); m; m--) note(names[m], "name")
-    else if (inside ? key !~ /hash$/ : key ~ /^((meta.helm.sh.release-)?(name|namespace)|key|values)$/ && (part[4] != "Pod" || part[i + 2] != "namespace"))
-      note(one, "name")
+    else if (inside) note(key ~ /^(pod-template|controller-revision)-hash$/ ? "" : one, "name")
+    else if (key == "name" && part[4] == "Pod" && part[i + 2] == "namespace") pods[one]
+    else if (key ~ /[Pp]ath(Expr)?$|^value$/) note_parts(one)
+    else if (key !~ impersonal) note(one, "name")
     out = out "\"" one "\"" part[i + 1]
   }
   return out
@@ -338,7 +346,66 @@ function release(image) {
   sub(/.*\//, "", image)
   return match(image, /:v[0-9]+\.[0-9]+\.[0-9]+/) ? substr(image, RSTART, RLENGTH) : ""
 }
-BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]] }
+function has_known_prefix(name) { # The name of a pod normally starts with the name of its workload.
+  while (sub(/-[^-]*$/, "", name)) if (name in stays || name in kinds) return 1
+  return 0
+}
+function file_name(name,  stem, suffix) { # An operator may have chosen the suffix of a copy.
+  if (!match(name, /^[.]?ovn[ns]b(_db|_local_config)?([.](db|hdr))?/)) return "other"
+  stem = substr(name, 1, RLENGTH); suffix = substr(name, RLENGTH + 1)
+  if (suffix ~ /^([-._~0-9TZ]|aside|intact|backup|bak|last-copy|init|lock|tmp)*$/) return name
+  if (!(suffix in copies)) copies[suffix] = ++copy_count
+  return stem (match(suffix, /^[.](aside|backup|last-copy)-/) ? substr(suffix, 1, RLENGTH) : ".") copies[suffix]
+}
+function version(key,  rest) {
+  if (!match($0, "\"" key "\":[{][^}]*\"gitVersion\":\"v[0-9.]+")) return ""
+  rest = substr($0, RSTART, RLENGTH)
+  sub(/.*"/, "", rest)
+  return "\"" key "\":{\"gitVersion\":\"" rest "\"}"
+}
+function mask(text) { # Keep only the punctuation around the text.
+  sub(/[^ :()"](.*[^ :()"])?/, "(redacted)", text)
+  return text
+}
+function reduce(text,  out) { # Keep only the known phrases.
+  while (match(text, phrases)) {
+    out = out mask(substr(text, 1, RSTART - 1)) substr(text, RSTART, RLENGTH)
+    text = substr(text, RSTART + RLENGTH)
+  }
+  return out mask(text)
+}
+BEGIN {
+  for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]]
+  impersonal = "^(kind|type|status|reason|phase|operator|effect|memory|max(Surge|Unavailable)|kubeletVersion|chart-version" \
+    "|deletionTimestamp|lastTransitionTime|finishedAt|ovnswap/.*|.*/pod-deletion-cost)$"
+  id = "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+  ip = "([0-9]+[.][0-9]+[.][0-9]+[.][0-9]+|[0-9a-f]*:[0-9a-f:]*:[0-9a-f]*)"
+  time = "[0-9]+-[0-9]+-[0-9]+T[0-9:.]+Z"
+  host = "(tcp|ssl):[[]?[-A-Za-z0-9.]+]?:[0-9]+"
+  formats = "^(# ovnswap cluster file, version 1(, with end marker)?( [(]ovnswap status FILE[)])?|# end of ovnswap cluster file" \
+    "|[]][}]|" time "|status: ok|total [0-9]+|ovsdb-server [(]Open vSwitch[)] [0-9.]+|DPDK [0-9.]+|notAfter=[A-Z][a-z][a-z] [0-9: ]+ GMT" \
+    "|/var/run/tls/cert: OK|[0-9a-f]+ +/var/run/tls/cacert|from " ip " to " ip " port [0-9]+: open|inet6? " ip \
+    "|end of node files(, checksum ([0-9a-f]+|invalid))?)$"
+  token = "([0-9]+|" id "|" id id "-" id "-" id "-" id "-" id id id "|" host "|(tcp|ssl):[[]?" ip "]?:[0-9]+" \
+    "|Name|OVN_(North|South)bound|Cluster|Server|ID|Address|Status|Remotes|Adding|Removing|Role|Term|Leader|Vote|Last|Election" \
+    "|Log|Entries|Connections|Disconnections|Servers|not|yet|known|cluster|member|joining|leaving|left|failed|disconnected|from" \
+    "|the|election|timeout|for|server|at|adding|catchup|caught|up|committing|removing|leader|candidate|follower|self|unknown" \
+    "|started|ms|ago|reason|leadership_transfer|won|timer|changing|to|committed|applied|voted|last|msg|exit|note" \
+    "|(next_|match_|prev_|commit_)?index|(prev_)?(term|servers)|server_id)"
+  separator = "[][ ():,=<>\"-]"
+  raft_line = "^" separator "*(" token separator "+)*" token "?$"
+  phrases = time "[|][0-9]+[|][a-z_]+[|][A-Z]+[|]|(ov[sn]-appctl|ovn-nbctl|ovsdb-tool|ovsdb-client|ovsdb error|status|ls): " \
+    "|/(etc|var/run)/ovn/ovn[ns]b_db[.](db|ctl|pid)|from " ip " to " ip " port [0-9]+: (blocked|not checked): " \
+    "|cannot (connect to|read pidfile)|failed to connect to|unknown cluster|\"cluster/status\" is not a valid command" \
+    "|server returned an error|Alarm clock|terminating with signal [0-9]+|(command terminated|failed) with (exit code|status) [0-9]+" \
+    "|Defaulted container|No such file or directory|Permission denied|Connection (refused|reset by peer)|timed out|Protocol error" \
+    "|No route to host|Network is unreachable|No space left on device|Disk quota exceeded|Input/output error|virtual memory exhausted" \
+    "|record [0-9]+ (truncates log from [0-9]+ to [0-9]+ entries|shows that)?|has not joined the cluster|all logs are empty" \
+    "|(syntax|parse|I/O) error|End of file|unexpected file format|cannot identify file type|error reading record|open failed" \
+    "|Parsing raft (header|log|entry|record) failed|has log entries only up to index|inconsistent data|is standalone" \
+    "|belongs to another cluster|error [0-9]+ at [0-9]+ depth lookup: |certificate (has expired|is not yet valid|signature failure)" \
+    "|unable to get (local )?issuer certificate|self.signed certificate"
+}
 /^error: / {
   why = "error: "
   $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|container (is )?not running|container is in CONTAINER_EXITED|no running task found|no route to host|no such host|:10250: connect: connection refused|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
@@ -349,21 +416,46 @@ BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]]
   if (match($0, /^log: [WEF][0-9]+ [0-9:.]+ +[0-9]+ [a-z_]+[.]go:[0-9]+[]]/)) why = substr($0, 6, RLENGTH - 5) " "
   if (match($0, /[|](SSL_[a-z]+|ssl:[]0-9a-f.:[]+): /)) why = why substr($0, RSTART + 1, RLENGTH - 1)
   if (match($0, /ovn[ns]b_db[.]db/)) why = why substr($0, RSTART, RLENGTH) ": "
-  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate verify failed|alert (unknown ca|(bad|unsupported) certificate|certificate [a-z]+|decrypt error)|certificate expired|Too many open files|Cannot allocate memory|Unreasonably long [0-9]+ms poll interval|fsync failed [(][A-Za-z -]+[)]|misrouted message [(]addressed to /))
+  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|gap in the Raft log|open failed [(]No such file or directory[)]|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate verify failed|alert (unknown ca|(bad|unsupported) certificate|certificate [a-z]+|decrypt error)|certificate expired|Too many open files|Cannot allocate memory|Unreasonably long [0-9]+ms poll interval|fsync failed [(][A-Za-z -]+[)]|misrouted message [(]addressed to /))
     match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close|abort)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|failed to query leader info|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container/)
   $0 = "log: " why (RSTART ? substr($0, RSTART, RLENGTH) : "(redacted)")
 }
-/^hostname: / { note($2, "node") }
-/^[-dlcbps][-r][-w][-x]/ { entry = NF < 9 ? $NF : $9; $0 = $1 " " $2 " 0 0 " $5 (NF < 9 ? "" : " " $6 " " $7 " " $8) " " (entry ~ /^\.?ovn[ns]b/ ? entry : "other") }
-{ line[++count] = $0 }
-/^[{]"kind":/ && !/^[{]"kind":"List"/ { strings($0) }
 {
+  if (/^[$] /) {
+    has_numbers = /cluster.status|northd_probe_interval| df |ovnswap-node-files/ # Elsewhere, a number could be anything.
+    for (i = 2; i < NF && $i != "--"; i++) if ($i == "-n" || $i == "-c") note($(i + 1), "name")
+    if ($5 == "exec" || $5 == "logs") pods[$6]
+    if ($5 == "get" && $6 == "pod") pods[$7]
+    if (match($0, /[(].*[)]/)) note_parts(substr($0, RSTART + 1, RLENGTH - 2))
+  } else if (/^hostname: /) { $0 = $1 " " $2; note($2, "node") }
+  else if (/^directory: /) note_parts(substr($0, 12))
+  else if (/^== /) $0 = "== " file_name($2)
+  else if (/^[-dlcbps][-rwxsStT]+[.+]? +[0-9]+ +[^ ]+ +[^ ]+ +[0-9]+ /) {
+    date = $6 " " $7 " " $8
+    is_dated = date ~ /^[A-Z][a-z][a-z] [0-9]+ [0-9:]+$/
+    $0 = $1 " " $2 " 0 0 " $5 " " (is_dated ? date " " file_name($9) : file_name($NF))
+  } else if (/^[{]"(client|server)Version":/) {
+    client = version("clientVersion"); server = version("serverVersion")
+    $0 = "{" client (client != "" && server != "" ? "," : "") server "}"
+  } else if (has_numbers && $0 ~ raft_line) {
+    for (rest = $0; match(rest, host); rest = substr(rest, RSTART + RLENGTH)) {
+      split(substr(rest, RSTART, RLENGTH), word, /[^-A-Za-z0-9.]+/)
+      note(word[2], "name")
+    }
+  } else if (!/^(error|log): |^[{]"kind":/ && $0 !~ formats) $0 = /^#/ ? "# (redacted)" : reduce($0)
   find($0, "[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+", 4)
   find($0, "[0-9a-f]*:[0-9a-f:]*:[0-9a-f]*", 6)
+  if (/^[{]"kind":/ && !/^[{]"kind":"List"/) strings($0)
+  line[++count] = $0
 }
 END {
+  for (name in pods) if (!has_known_prefix(name)) unowned[name]
+  for (name in unowned) note(name, "name")
   rename("node", "node-"); rename("name", "name-"); rename(4, "198.18.%d.%d"); rename(6, "2001:db8::%x")
-  for (i = 1; i <= count; i++) print line[i] ~ /^[{]"kind":/ ? strings(line[i], 1) : line[i] ~ /^#/ ? line[i] : swap(line[i])
+  for (i = 1; i <= count; i++) {
+    fixed = line[i] ~ /^#/ ? 1 : index(line[i], " -c ovn-central -- ") # The commands in a pod contain no names.
+    print line[i] ~ /^[{]"kind":/ ? strings(line[i], 1) : fixed ? swap(substr(line[i], 1, fixed - 1)) substr(line[i], fixed) : swap(line[i])
+  }
 }
 '
 

@@ -15,7 +15,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.pasted.collect import redact, script
+from harness.pasted.collect import script
+from harness.pasted.collect.redaction import redact
 from tests.support.cli import error_message, ovnswap
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
@@ -44,8 +45,17 @@ error: Error from server (Forbidden): pods is forbidden: User "jo@acme.example" 
 error: acme broke
 -rw-r--r-- 1 501 20 17 Nov 24 09:00 acme.bak
 -rw-r--r-- 1 501 20 17 Nov 24 09:00 .ovnnb_db.db.~lock~
+-rw-r--r-- 1 501 20 17 Nov 24 09:00 ovnnb_db.db.backup-acme
+$ kubectl -n acme-net exec ovn-central-1 -c ovn-central -- ovn-appctl -T 10 -t /var/run/ovn/ovnnb_db.ctl \
+cluster/status OVN_Northbound
 tcp:[fd00:9::20]:6643 tcp:[fd00:9::3]:6643 tcp:[fd00:9:0:0:0:0:0:100]:6643 ssl:10.9.0.17:6643 12:34:56
+Address: ssl:db-0.acme.example:6643
 """
+END = "# end of ovnswap cluster file\n"
+
+
+def add_output(file: str, output: str) -> str:
+    return file.replace(END, output + END)
 
 
 @pytest.fixture(scope="module")
@@ -72,13 +82,14 @@ def file(kubectl: FakeKubectl) -> str:
 
 
 def test_redact_removes_all_names_and_addresses(file: str) -> None:
-    redacted = redact(file + ERRORS, "cluster.txt")
+    redacted = redact(add_output(file, ERRORS), "cluster.txt")
     assert "acme" in file
     assert not re.search(r"acme|fra1|rack|spare|10\.9\.|fd00|\bjo\b|501", redacted)
     assert "error: i/o timeout" not in redacted
     assert "error: timeout\nerror: Forbidden\nerror: left out\n" in redacted
     assert "09:00 other\n" in redacted
     assert ".ovnnb_db.db.~lock~" in redacted
+    assert "09:00 ovnnb_db.db.backup-1\n" in redacted
     assert (
         "tcp:[2001:db8::2]:6643 tcp:[2001:db8::1]:6643 tcp:[2001:db8::3]:6643 ssl:198.18.0.1:6643 12:34:56" in redacted
     )
@@ -110,9 +121,9 @@ def test_redaction_is_identical_in_every_awk(awk: str, file: str) -> None:
     command = ["busybox", "awk"] if awk == "busybox" else [awk]
     env = {"known": known[1], "LC_ALL": "C", "PATH": os.environ["PATH"]}
     process = subprocess.run(
-        [*command, program[1]], input=file + ERRORS, env=env, capture_output=True, text=True, check=True
+        [*command, program[1]], input=add_output(file, ERRORS), env=env, capture_output=True, text=True, check=True
     )
-    assert process.stdout == redact(file + ERRORS, "cluster.txt")
+    assert process.stdout == redact(add_output(file, ERRORS), "cluster.txt")
 
 
 def test_script_redacts_its_own_output(kubectl: FakeKubectl, file: str) -> None:

@@ -17,7 +17,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, Refused
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.pasted.collect import redact
+from harness.pasted.collect.redaction import redact
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures.diagnosis import findings

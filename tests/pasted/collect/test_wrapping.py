@@ -14,7 +14,8 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.pasted.collect import collection_time, is_cluster_file, redact, script
+from harness.pasted.collect import collection_time, is_cluster_file, script
+from harness.pasted.collect.redaction import redact
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from tests.support.cli import PAGE, error_of, ovnswap
@@ -134,7 +135,7 @@ def test_redact_accepts_prefixes_but_not_surrounding_text(files):
     assert redact(healthy, "input") in redact(wrap(healthy, ["fence", "GitHub"]), "input")
     with pytest.raises(BadInput, match="line 1 "):
         redact(wrap(healthy, ["prompt"]), "input")
-    with pytest.raises(BadInput, match="unknown prefix"):
+    with pytest.raises(BadInput, match="line 1 "):
         redact(wrap(healthy.replace("$ date", "$ gdate"), ["GitHub"]), "input")
 
 
