@@ -23,11 +23,12 @@ from harness.pasted.unwrap import END_MARKER, TRAILER, Collection, UnwrappedText
 _HEADER = re.compile(r"# ovnswap cluster file, version \d+(, with end marker)?( \(ovnswap status FILE\))?")
 _LAST_LINE = "# end of ovnswap cluster file"
 _NAME = r"[\w.-]+"
+_APPCTL = r"ov[sn]-appctl -T 10 -t /var/run/ovn/ovn[ns]b_db\.ctl"
 _COMMAND_IN_POD = "|".join(
     (
         r"sh",
-        r"ov[sn]-appctl -T 10 -t /var/run/ovn/ovn[ns]b_db\.ctl "
-        r"(cluster/status|ovsdb-server/get-db-storage-status) OVN_(North|South)bound",
+        rf"{_APPCTL} cluster/status OVN_(North|South)bound",
+        rf"{_APPCTL} ovsdb-server/get-db-storage-status OVN_(North|South)bound",
         r"ovn-nbctl --no-leader-only --timeout=5 --if-exists get NB_Global \. options:northd_probe_interval",
         r"ls -lnA /etc/ovn",
         r"df -B 1K --output=avail /etc/ovn",
