@@ -1,12 +1,13 @@
 """Decode users' files and standard input. A file is UTF-8, unless its byte order mark selects UTF-16.
 
 No encoding is guessed and no byte is replaced, because a misread name or a dropped line can change a verdict. The
-output of remote programs does not pass through this module.
+only exception is a line of a log or of a program's error, which an outage often damages.
 """
 
 from __future__ import annotations
 
 import re
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 
 import webencodings
 
@@ -14,14 +15,17 @@ from harness.errors import BadInput
 
 _SAVE_AS_UTF8 = "save the file as UTF-8; if it is an archive, extract it (tar xf, gunzip, unzip)"
 _REPAIR_UTF16 = "delete any unreadable text, save the file as UTF-8, and then add that text again"
-_ASCII_WORDS = re.compile(rb"[a-z]{3} [ -~\r\n]{8}")
-"""Matches words in UTF-8. In UTF-16, each of these characters would have a zero byte next to it."""
+_APPENDED_UTF8 = re.compile(rb"[a-z]{3} [ -~\r\n]{8}|[ -~]{3}[^\0]{0,8}\n\Z")
+"""Matches words, or the end of a last line, in UTF-8. In UTF-16, each ASCII character has a zero byte next to it."""
 
-_COLLECTION = re.compile(rb"(?ms)^# ovnswap cluster file, version .*?(?:^# end of ovnswap cluster file|\Z)")
+_LOG_ENTRY = rb"(?:\d{4}-\d\d-\d\dT[\d:.]+(?:Z\||\S{1,6} std(?:out|err) )|[IWEF]\d{4} [\d:.]+ +\d+ )"
+"""Matches the start of an entry in the log of OVS, of a container runtime, or of Kube-OVN."""
 _QUOTED_OUTPUT = re.compile(
-    rb"(?m)^(?:log: |error: |ovsdb-tool: |\d{4}-\d\d-\d\dT[\d:.]+Z\||from \S+ to \S+ port |[-a-z][-rwxsStT]{9}).*"
+    rb"(?:[-\d:.TZ]*+\0++)?"  # The rest of an interrupted entry.
+    rb"(?:log: |error: |ovsdb-tool: |from \S+ to \S+ port |[-a-z][-rwxsStT]{9}|(?:[\w\[][^\s\0]* ){0,4}%b)" % _LOG_ENTRY
 )
-"""Matches a line in which collect.sh quotes a log, an error message or a directory entry."""
+"""Matches a line of a log, an error message or a directory entry. A log can have prefixes, such as the pod's name."""
+_LOST_LINE_BREAK = re.compile(rb"(?<=[^\0])\0++(?=%b)" % _LOG_ENTRY)
 
 
 class UndecodableFile(BadInput):
@@ -54,18 +58,31 @@ def preview_text(data: bytes) -> str:
 
 
 def sanitize_quoted_output(data: bytes) -> bytes:
-    """Return ``data`` with valid text in the lines where a cluster file quotes a remote program.
+    """Return ``data`` with valid text in the lines of logs, error messages and directory listings.
 
-    collect.sh copies such output as it is, and shortens it to a number of bytes, which can split a character. The file
-    must open anyway. All other lines are left for :func:`decode_text` to check.
+    A power loss leaves NUL bytes in a log, and ``tail -c`` or ``cut`` can split a character. Such a file must open
+    anyway. All other lines, such as those of a status, are left for :func:`decode_text` to check.
     """
     if data.isascii() and b"\0" not in data:
         return data
+    if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+        return data  # The program that converted the output has already replaced its invalid bytes.
+    lines = data.split(b"\n")
+    is_output = [_QUOTED_OUTPUT.match(line) is not None for line in lines]
+    if len(lines) > 1:
+        is_output[0] |= is_output[1] and lines[0][:1] >= b"\x80"  # The log starts within a character.
+        is_output[-1] |= is_output[-2] and _is_lost_end(lines[-1])
+    return b"\n".join(_sanitize(line) if is_quoted else line for line, is_quoted in zip(lines, is_output, strict=True))
 
-    def sanitize(line: re.Match[bytes]) -> bytes:
-        return line[0].decode(errors="replace").replace("\0", "").encode()
 
-    return _COLLECTION.sub(lambda collection: _QUOTED_OUTPUT.sub(sanitize, collection[0]), data)
+def _is_lost_end(line: bytes) -> bool:
+    """Check whether ``line`` has only NUL bytes, apart from the start of a timestamp."""
+    return re.fullmatch(rb"[-\d:.TZ]*\0+", line) is not None
+
+
+def _sanitize(line: bytes) -> bytes:
+    # After a power loss, the server continues its log after the NUL bytes, without ending the interrupted line.
+    return _LOST_LINE_BREAK.sub(b"\n", line).replace(b"\0", b"").decode(errors="replace").encode()
 
 
 def _decode(data: bytes, name: str) -> tuple[str, str]:
@@ -80,7 +97,7 @@ def _decode(data: bytes, name: str) -> tuple[str, str]:
         why = "it may be a binary file, UTF-32, or UTF-16 without a byte order mark"
         raise UndecodableFile(f"{name}:{line}: invalid NUL character", why=why, todo=_SAVE_AS_UTF8)
     if encoding.name != "utf-8":
-        _reject_appended_utf8(text, encoding.name, name)
+        _reject_appended_utf8(data, encoding.name, name)
     return text, encoding.name
 
 
@@ -94,15 +111,13 @@ def _describe_invalid_byte(error: UnicodeDecodeError, size: int, name: str) -> U
     return UndecodableFile(f"{name}:{line}: invalid UTF-16 at byte {offset}", why=why, todo=_REPAIR_UTF16)
 
 
-def _reject_appended_utf8(text: str, encoding: str, name: str) -> None:
+def _reject_appended_utf8(data: bytes, encoding: str, name: str) -> None:
     """Raise :class:`UndecodableFile` if a UTF-16 file contains UTF-8, which ``>>`` appends in a Unix shell.
 
-    The decoder accepts such text, because it reads each pair of bytes as one character above U+00FF. At the end of a
-    file, the last character therefore always reveals it. Elsewhere, only its words distinguish it from Chinese text.
+    The decoder accepts such text, because it reads each pair of bytes as one Chinese character. An appended command or
+    status would then be ignored without notice.
     """
-    lines = text.split("\n")
-    for number, line in enumerate(lines, 1):
-        has_unreadable_end = number == len(lines) and line[-1:] > "\xff"
-        if has_unreadable_end or _ASCII_WORDS.search(line.encode(encoding)):
-            why = "text in another encoding, such as UTF-8, seems to have been appended"
-            raise UndecodableFile(f"{name}:{number}: unreadable text in a UTF-16 file", why=why, todo=_REPAIR_UTF16)
+    if (match := _APPENDED_UTF8.search(data)) is not None:
+        line = data[: match.start()].decode(encoding, errors="ignore").count("\n") + 1
+        why = "text in another encoding, such as UTF-8, seems to have been appended"
+        raise UndecodableFile(f"{name}:{line}: unreadable text in a UTF-16 file", why=why, todo=_REPAIR_UTF16)

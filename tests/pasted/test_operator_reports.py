@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.cli.inputs.files import list_input_files
+from harness.cli.inputs.files import read_directory
 from harness.cluster import DATABASES, ClusterView, Fact
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode
@@ -283,5 +283,5 @@ def test_directory_is_expanded_to_newest_dated_files(tmp_path: Path, names: list
     for name in names:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(CLUSTER)
-    assert list_input_files(tmp_path) == [tmp_path / name for name in expected]
+    assert read_directory(tmp_path).inputs == [tmp_path / name for name in expected]
     assert ovnswap("status", "--exit-code", str(tmp_path)).exit_code == ExitCode.OK

@@ -45,10 +45,16 @@ def test_decode_text_names_file_place_and_cause(data: bytes, problem: str) -> No
 
 
 @pytest.mark.parametrize("encoding", UTF16)
-@pytest.mark.parametrize("appended", ["ok", "$ reboot\n\n", "ERROR 42", "caf\u00e9\n"])
+@pytest.mark.parametrize("appended", ["yes\n", "$ reboot\n\n", "ERROR 423\n", "caf\u00e9\n"])
 def test_decode_text_rejects_utf8_at_end_of_utf16(encoding: str, appended: str) -> None:
     with pytest.raises(UndecodableFile, match=r"a\.txt:3: unreadable text"):
         decode_text(with_mark(TEXT, encoding) + appended.encode(), "a.txt")
+
+
+@pytest.mark.parametrize("encoding", UTF16)
+@pytest.mark.parametrize("ending", ["\u91cd\u542f\u5b8c\u6210", "\u8282\u70b9\u4e0a", "\u276f", "\U0001f680"])
+def test_decode_text_accepts_utf16_that_ends_without_line_break(encoding: str, ending: str) -> None:
+    assert decode_text(with_mark(TEXT + ending, encoding), "a.txt") == TEXT + ending
 
 
 @pytest.mark.parametrize("encoding", UTF16)
@@ -71,15 +77,53 @@ def test_decode_utf8_keeps_bytes_and_rejects_utf16() -> None:
         b"error: ",
         b"ovsdb-tool: ",
         b"2031-05-04T11:22:33Z|00001|",
+        b"ovn-central-5c ovn-central 2031-05-04T11:22:33.5Z|00001|",
+        b"2031-05-04T11:22:33.123456789+08:00 stdout F ",
+        b"E0504 11:22:33.000001      17 ovn.go:12] ",
         b"from 10.0.0.1 to 10.0.0.2 port 6641: blocked: ",
         b"-rw-r----- 1 0 0 9 May  4 11:22 ",
     ],
 )
-def test_only_remote_output_inside_collection_is_sanitized(start: bytes) -> None:
-    line = start + b"\0caf\xc3\n"
-    assert sanitize_quoted_output(HEADER + line + END) == HEADER + start + "caf\ufffd\n".encode() + END
-    for data in (line, line + HEADER + END, HEADER + END + line, HEADER + b"# caf\xe9\n" + END):
-        assert sanitize_quoted_output(data) == data
+def test_remote_output_is_sanitized_in_any_file(start: bytes) -> None:
+    for before, after in ((b"", b""), (HEADER, END), (HEADER + END, b"")):
+        sanitized = sanitize_quoted_output(before + start + b"\0caf\xc3\n" + after)
+        assert sanitized == before + start + "caf\ufffd\n".encode() + after
+
+
+ENTRY = b"2031-05-04T11:22:33.000Z|00007|raft|ERR|broken\n"
+
+
+@pytest.mark.parametrize(
+    ("data", "expected"),
+    [
+        (bytes(900) + ENTRY, ENTRY),
+        (ENTRY + bytes(900) + ENTRY, ENTRY * 2),
+        (ENTRY + bytes(900), ENTRY),
+        (ENTRY + ENTRY[:9] + bytes(900), ENTRY + ENTRY[:9]),
+        (ENTRY[:9] + bytes(900) + ENTRY, ENTRY[:9] + b"\n" + ENTRY),
+        (ENTRY[:40] + bytes(900) + ENTRY, ENTRY[:40] + b"\n" + ENTRY),
+        (b"\xa9 rest\n" + ENTRY, "\ufffd rest\n".encode() + ENTRY),
+        (BOM_UTF8 + ENTRY * 2, BOM_UTF8 + ENTRY * 2),
+    ],
+)
+def test_damaged_log_keeps_each_entry_on_its_own_line(data: bytes, expected: bytes) -> None:
+    assert sanitize_quoted_output(data) == expected
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        HEADER + b"# caf\xe9\n" + END,
+        b"Role: lea" + bytes(900) + ENTRY,
+        b"Role: leader\n" + bytes(900),
+        b"2031-05-04T11:22:33Z Role: le\xe9der\n",
+        ENTRY + "$ reboot\r\n".encode("utf-16-le"),
+        ENTRY + bytes(900) + b"\nRole: leader\n",
+    ],
+)
+def test_other_damaged_text_is_rejected(data: bytes) -> None:
+    with pytest.raises(UndecodableFile):
+        decode_text(sanitize_quoted_output(data), "a.txt")
 
 
 @pytest.mark.parametrize("seed", range(4))

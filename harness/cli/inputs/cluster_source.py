@@ -23,7 +23,7 @@ from harness.errors import BadInput
 from harness.util.files import display_name
 lazy from harness.cli import suggestions
 lazy from harness.cli.inputs import kubeconfig
-lazy from harness.cli.inputs.files import expand_directories, has_path_syntax
+lazy from harness.cli.inputs.files import expand_directories, has_path_syntax, list_attachments
 lazy from harness.cli.inputs.stated_cluster import apply_lab_defaults
 lazy from harness.cli.options.values import ClusterOptions, selected_versions
 lazy from harness.cli.output import print_message
@@ -72,6 +72,8 @@ class ClusterSource:
     """Whether ovnswap.toml supplies the lab's defaults."""
     stated_file: str = ""
     """The cluster file from ovnswap.toml that the lab copies. If the lab is modified, it is also in ``files``."""
+    attachments: tuple[str, ...] = ()
+    """The binary files that were skipped in the input directories."""
 
     @classmethod
     def from_context(
@@ -97,7 +99,8 @@ class ClusterSource:
             specified.discard("files")  # Before 8.3, click reports the command line as the source of an empty argument.
         specified |= {"froms"} if "files" in specified else set()
         is_lab = any(origins.get(name) in _USER_SOURCES for name in LAB_OPTIONS)
-        files = expand_directories((*options.froms, *options.files))
+        paths = (*options.froms, *options.files)
+        files = expand_directories(paths)
         options, backend = replace(options, froms=files), options.backend
         text = [name for name in TEXT_OPTIONS if getattr(options, name) and name != "namespace"]
         if modifies_cluster and files:
@@ -133,7 +136,7 @@ class ClusterSource:
         _check_compatible(
             specified - {"froms", "node_ips", "namespace"} if modifies_cluster and files else specified, backend, text
         )
-        source = cls(options, backend, files, unnamed, recorded)
+        source = cls(options, backend, files, unnamed, recorded, attachments=list_attachments(paths))
         suggestions.set_current_cluster(source._selection_arguments(specified))
         return source._with_stated_cluster(context, modifies_cluster=modifies_cluster)
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.errors import BadInput, OvnswapError
 from harness.util import limits
@@ -23,7 +24,9 @@ lazy from harness.procedures.plan import to_json
 
 _TEXT_SUFFIXES = (".txt", ".log", ".json", ".yaml", ".yml", ".out")
 _BINARY_SUFFIXES = (".bz2", ".gif", ".gz", ".jpeg", ".jpg", ".pdf", ".png", ".tar", ".tgz", ".xz", ".zip", ".zst")
-"""The archives and attachments that often lie next to cluster input in a directory."""
+"""The archives and attachments that are recognized by their name. Their content may include text."""
+_EXAMINED_BYTES = 65536
+"""The number of bytes at the start of a file that decide whether it is an attachment."""
 
 MAX_DEPTH = 3
 """The maximum number of subdirectory levels to search."""
@@ -43,12 +46,14 @@ def contains_cluster_state(path: Path) -> bool:
         if not path.is_file() or not path.stat().st_size:
             return False
         # A file must be protected from being overwritten even if it has invalid bytes.
-        text = preview_text(read_bounded(path, limits.CLUSTER_FILE))
+        return _has_cluster_state(preview_text(read_bounded(path, limits.CLUSTER_FILE)))
     except OSError, BadInput:
         return False
 
+
+def _has_cluster_state(text: str) -> bool:
     try:
-        return gather_facts([Text(str(path), text)]).has_state
+        return gather_facts([Text("", text)]).has_state
     except BadInput:  # The file is damaged or has no cluster information.
         return is_cluster_file(text)
 
@@ -71,7 +76,12 @@ def is_existing_input(word: str) -> bool:
 
 def expand_directories(paths: Iterable[str]) -> tuple[str, ...]:
     """Replace each directory with its input files. Keep an empty directory, so that reading it reports an error."""
-    return tuple(file for path in paths for file in [*map(str, list_input_files(Path(path)))] or [path])
+    return tuple(file for path in paths for file in [*map(str, read_directory(Path(path)).inputs)] or [path])
+
+
+def list_attachments(paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the files that :func:`expand_directories` skips because they are not text."""
+    return tuple(str(file) for path in paths for file in read_directory(Path(path)).attachments)
 
 
 def select_input_paths(arguments: Sequence[str], other_inputs: Sequence[str]) -> tuple[str, ...]:
@@ -115,8 +125,15 @@ def suggesting_path(names: Iterable[str]) -> Iterator[None]:
         raise BadInput(error.seen, why=error.why, todo=todo, kind=error.kind) from None
 
 
-def list_input_files(directory: Path, depth: int = MAX_DEPTH) -> list[Path]:
-    """Return the input files of ``directory``, or an empty list if it is not a readable directory.
+class DirectoryContent(NamedTuple):
+    """The files of a directory that are cluster input, and those that are archives, images or other binary files."""
+
+    inputs: list[Path]
+    attachments: list[Path]
+
+
+def read_directory(directory: Path, depth: int = MAX_DEPTH) -> DirectoryContent:
+    """Return the files of ``directory``, or no files if it is not a readable directory.
 
     If subdirectories have dates in their names, also include the files of the newest one. The others describe an older
     state of the cluster. Subdirectories without dates are searched only if the directory has neither files nor dated
@@ -124,16 +141,43 @@ def list_input_files(directory: Path, depth: int = MAX_DEPTH) -> list[Path]:
     """
     try:
         entries = sorted(entry for entry in directory.iterdir() if not entry.name.startswith("."))
-        files = [entry for entry in entries if entry.is_file() and entry.suffix.lower() not in _BINARY_SUFFIXES]
+        files = [entry for entry in entries if entry.is_file()]
         subdirectories = [entry for entry in entries if depth and entry.is_dir()]
     except OSError:
-        return []
+        return DirectoryContent([], [])
+    content = DirectoryContent([], [])
+    for file in files:
+        (content.attachments if _is_attachment(file) else content.inputs).append(file)
     dates = {
         entry: re.sub(r"\D", "", match[0]) for entry in subdirectories if (match := _DATE_PATTERN.search(entry.name))
     }
     if dates:
         newest = max(dates.values())
         subdirectories = [entry for entry, date in dates.items() if date == newest]
-    elif files:
-        return files
-    return [*files, *(file for entry in subdirectories for file in list_input_files(entry, depth - 1))]
+    elif content.inputs:
+        return content
+    for entry in subdirectories:
+        nested = read_directory(entry, depth - 1)
+        content.inputs.extend(nested.inputs)
+        content.attachments.extend(nested.attachments)
+    return content
+
+
+def _is_attachment(file: Path) -> bool:
+    """Check whether ``file`` is binary, as opposed to text that is damaged or has an unsupported encoding.
+
+    Such text may be the newest status, so it must cause an error instead of being skipped.
+    """
+    suffixes = [suffix.lower() for suffix in file.suffixes]
+    if suffixes and suffixes[-1] in _BINARY_SUFFIXES:
+        return True
+    if not suffixes or any(suffix in _TEXT_SUFFIXES for suffix in suffixes):
+        return False
+    try:
+        with file.open("rb") as stream:
+            start = preview_text(stream.read(_EXAMINED_BYTES))
+    except OSError:
+        return False  # Reading the file reports the error.
+    # A binary file also has control characters other than NUL, which UTF-16 and text after a power loss lack.
+    is_binary = "\0" in start and re.search(r"[\x01-\x06\x0e-\x1a]", start) is not None
+    return is_binary and not _has_cluster_state(start)

@@ -114,27 +114,8 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     Each file's type is detected from its content. If ``partly`` is true, the status of one server is sufficient. If
     ``whole`` is false, damaged files are skipped.
     """
-    options, files, names = source.options, TextFiles(), ", ".join(map(display_name, source.files))
-    inputs = [("", path) for path in source.files]
-    inputs += [("--pods", options.pods)] if options.pods else []
-    inputs += [("--status", path) for path in options.status_files]
-    inputs += [("--nodes", options.nodes)] if options.nodes else []
-    texts: list[Text] = []
-    unreadable: list[tuple[str, BadInput]] = []
-    for option, path in inputs:
-        try:
-            texts.append(Text(f"{option} {display_name(path)}".strip(), files.read(path, option)))
-        except UndecodableFile:
-            raise  # The file may be the newest one, or show a change.
-        except BadInput as error:
-            if option or not Path(path).exists():
-                if option or "." in path or not _KUBERNETES_NAME.fullmatch(path):
-                    raise
-                todo = f"If {path} is a node, put it directly after the verb; the status command takes no node"
-                raise BadInput(f"file {path} not found", todo=f"check the path. {todo}") from None
-            unreadable.append((display_name(path), error))
-    for text in texts:
-        reject_saved_plan(text.content, text.name)
+    options, names = source.options, ", ".join(map(display_name, source.files))
+    texts, unreadable = _read_files(source)
     listed = [part.strip() for part in options.node_ips.split(",")] if options.node_ips else None
     if invalid := [part for part in listed or () if not is_ip(part)]:
         raise BadInput(
@@ -173,13 +154,42 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         assumptions += (f"OVS is {view.versions.ovs}, the version in Kube-OVN {view.versions.kube_ovn}",)
     if collected_at is not None and not view.port_probes and len(list_serving_members(view)) > 1:
         assumptions += ("clients can connect to every member (not in the input; the current collect.sh checks this)",)
-    snapshot = ClusterSnapshot(
-        view, names or "pasted output", parsed.files, assumptions, parsed.unread, read_at=collected_at
-    )
+    unread = (*parsed.unread, *map(_describe_attachment, source.attachments))
+    snapshot = ClusterSnapshot(view, names or "pasted output", parsed.files, assumptions, unread, read_at=collected_at)
     has_file_checks = collected_at is not None and bool(parsed.checked_nodes)
     snapshot = replace(snapshot, has_file_checks=has_file_checks, checked_nodes=parsed.checked_nodes)
     note = f"{name} is {snapshot.age} old; run collect.sh again just before you change the cluster"
     return replace(snapshot, notes=(note,)) if snapshot.age else snapshot
+
+
+def _read_files(source: ClusterSource) -> tuple[list[Text], list[tuple[str, BadInput]]]:
+    """Return the text of each input file, and the names and errors of the files that may be skipped."""
+    options, files = source.options, TextFiles()
+    inputs = [("", path) for path in source.files]
+    inputs += [("--pods", options.pods)] if options.pods else []
+    inputs += [("--status", path) for path in options.status_files]
+    inputs += [("--nodes", options.nodes)] if options.nodes else []
+    texts: list[Text] = []
+    unreadable: list[tuple[str, BadInput]] = []
+    for option, path in inputs:
+        try:
+            texts.append(Text(f"{option} {display_name(path)}".strip(), files.read(path, option)))
+        except UndecodableFile:
+            raise  # The file may be the newest one, or show a change.
+        except BadInput as error:
+            if option or not Path(path).exists():
+                if option or "." in path or not _KUBERNETES_NAME.fullmatch(path):
+                    raise
+                todo = f"If {path} is a node, put it directly after the verb; the status command takes no node"
+                raise BadInput(f"file {path} not found", todo=f"check the path. {todo}") from None
+            unreadable.append((display_name(path), error))
+    for text in texts:
+        reject_saved_plan(text.content, text.name)
+    return texts, unreadable
+
+
+def _describe_attachment(path: str) -> Unread:
+    return Unread(display_name(path), 1, "if it has cluster output, extract that as text", "not a text file")
 
 
 def _parse_error(text: Text) -> BadInput | None:
