@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import replace
+from itertools import permutations
 
 import pytest
 
@@ -230,3 +231,10 @@ def test_mutations_are_listed_per_step_with_unique_names():
     for text in ("drop", f"hammer {backup}"):
         with pytest.raises(BadInput, match=", ".join(mutations.MUTATION_KINDS)):
             mutations.apply_mutation(plan, text, HEALTHY_VIEW)
+
+
+def test_saved_repair_is_planned_again_if_its_server_needs_other_steps():
+    set_aside = steps.SetAside(KICK.database, "c", KICK.address, "/etc/origin/ovn")
+    plans = [plan_of(KICK), plan_of(set_aside), plan_of(KICK, set_aside)]
+    for saved, fresh in permutations(plans, 2):
+        assert reuse_saved_plan(saved, fresh, HEALTHY_VIEW) is fresh

@@ -9,7 +9,8 @@ from harness.cluster import ClusterView, Workload
 from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
+from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts, SetAside
+from harness.procedures.steps.base import Removal
 
 _NO_COMPACTION_NOTE = (
     "this saved plan does not compact the logs, so the members keep the bootstrap snapshot, which can split the "
@@ -62,9 +63,9 @@ def _warn_about_ports(plan: Plan, view: ClusterView) -> Plan:
 def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     """Return a summary of the effect of ``plan``, for comparison with another plan.
 
-    It contains the servers that the plan removes, the backups that it restores, and the final labels, replicas and
-    addresses. The comparison detects a saved plan that was partly applied, because a newly built plan then has fewer
-    servers left to remove.
+    It contains the servers that the plan removes, the files that it sets aside, the backups that it restores, and the
+    final labels, replicas and addresses. The comparison detects a saved plan that was partly applied, because a newly
+    built plan then has fewer servers left to remove.
     """
     changed = {
         tuple(getattr(step, name, None) for name in ("database", "address", "digest"))
@@ -74,11 +75,16 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     }
     if plan.verb == PlanVerb.RESTORE:  # The steps for the clients do not change which data is restored.
         changed.discard((None, None, None))
+    # A repair may need either of these steps for a server without the other, and `changed` cannot tell them apart.
+    kicked = {(step.database, step.address) for step in plan.steps if isinstance(step, Removal)}
+    set_aside = {(step.database, step.address) for step in plan.steps if isinstance(step, SetAside)}
     for step in plan.steps:
         view = step.after(view)
     labels = {node.name: node.labels for node in view.nodes}
     return (
         changed,
+        kicked,
+        set_aside,
         labels,
         {workload.name: (workload.replicas, _normalize_env(workload)) for workload in view.workloads},
     )
