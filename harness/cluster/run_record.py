@@ -9,7 +9,7 @@ import getpass
 import json
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime
@@ -229,10 +229,13 @@ def from_dict(data: Mapping[str, Any]) -> RunRecord:
 
 
 def dump(records: Iterable[RunRecord]) -> str:
-    """Serialize the newest :data:`MAX_RECORDS` records as JSON."""
-    return json.dumps(
-        [record.as_dict() for record in [*records][-MAX_RECORDS:]], ensure_ascii=False, separators=(",", ":")
-    )
+    """Serialize up to :data:`MAX_RECORDS` records as JSON: the unfinished runs, and the newest of the others."""
+    ordered = [*records]
+    # Without its record, an unfinished run could be neither resumed nor rolled back.
+    needed = [*_list_unfinished(ordered)]
+    by_priority = sorted(range(len(ordered)), key=lambda index: ordered[index] in needed)
+    stored = [ordered[index].as_dict() for index in sorted(by_priority[-MAX_RECORDS:])]
+    return json.dumps(stored, ensure_ascii=False, separators=(",", ":"))
 
 
 def load(text: str) -> tuple[RunRecord, ...]:
@@ -282,12 +285,16 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
     unfinished then, because plan.sh does not mark it as ``continued``. A run that has
     replaced a database is never ignored, because a membership change does not delete the outdated ports.
     """
+    return next(_list_unfinished([*records]), None)
+
+
+def _list_unfinished(records: Sequence[RunRecord]) -> Iterator[RunRecord]:
+    """Yield the runs that :func:`unfinished` does not ignore, starting with the latest."""
     is_superseded = False
-    for record in reversed([*records]):
+    for record in reversed(records):
         if record.is_open and (record.replaced_databases or not is_superseded):
-            return record
+            yield record
         is_superseded |= _supersedes_earlier_runs(record)
-    return None
 
 
 def _supersedes_earlier_runs(record: RunRecord) -> bool:

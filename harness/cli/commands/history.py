@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -28,7 +28,7 @@ lazy from harness.report.run_history import is_lab_run, past_run_lines, past_run
 lazy from harness.runner.journal import read
 
 MAX_LISTED_RUNS = 20
-"""The maximum number of runs to list. The most recent run is listed last."""
+"""The number of recent runs to list, in addition to any older unfinished change. The most recent run is listed last."""
 
 UNKNOWN_RUN_DEFAULTS = {"verb": "run", "node": "(node not recorded in the journal)"}
 
@@ -76,26 +76,20 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
 
 
 def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | None) -> None:
-    runs_by_id = {}
-    for journal in sorted(state_directory().glob("*/journal.jsonl"), key=lambda entry: entry.stat().st_mtime)[
-        -MAX_LISTED_RUNS:
-    ]:
-        with suppress(OSError, BadInput):
-            if (record := last_record(read(journal)[0], journal, UNKNOWN_RUN_DEFAULTS)) is not None:
-                runs_by_id[record.run_id] = record
+    runs_by_id = {record.run_id: record for record in _read_local_runs()}
     if options.kube_context:
         with kubeconfig.open_cluster(options) as executor:
             runs_by_id |= {entry.run_id: entry for entry in read_current_runs(executor)}
-    records = sorted(runs_by_id.values(), key=lambda record: record.began or record.run_id)[-MAX_LISTED_RUNS:]
+    all_records = sorted(runs_by_id.values(), key=lambda record: record.began or record.run_id)
+    unfinished = {run.run_id for runs in group_changes(all_records) if _is_unfinished(runs[-1]) for run in runs}
+    listed = unfinished | {record.run_id for record in all_records[-MAX_LISTED_RUNS:]}
+    records = [record for record in all_records if record.run_id in listed]
     if output_format == "json":
         write(
             json_data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path
         )
     elif records:
         write("\n\n".join("\n".join(_format_change(runs)) for runs in group_changes(records)), path)
-        latest = [runs[-1] for runs in group_changes(records)]
-        changes = [record for record in latest if record.run_id.startswith("kube-") and record.effect != NO_EFFECT]
-        unfinished = [record for record in changes if record.is_open]
         if unfinished and not options.kube_context:
             print_message(
                 "note: an unfinished run may have been completed from another machine; add --context NAME to check"
@@ -107,6 +101,21 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
             else "no runs found on this machine; add --context NAME to list the runs recorded in a cluster",
             path,
         )
+
+
+def _read_local_runs() -> Iterator[RunRecord]:
+    """Yield the recent runs on this machine, and every run on a real cluster, because it may be unfinished."""
+    journals = sorted(state_directory().glob("*/journal.jsonl"), key=lambda entry: entry.stat().st_mtime)
+    older, recent = journals[:-MAX_LISTED_RUNS], journals[-MAX_LISTED_RUNS:]
+    for journal in [*(entry for entry in older if not is_lab_run(entry.parent.name)), *recent]:
+        with suppress(OSError, BadInput):
+            if (record := last_record(read(journal)[0], journal, UNKNOWN_RUN_DEFAULTS)) is not None:
+                yield record
+
+
+def _is_unfinished(record: RunRecord) -> bool:
+    """Check whether the run may have left work on a real cluster. A lab ends with its run."""
+    return record.is_open and record.effect != NO_EFFECT and not is_lab_run(record.run_id)
 
 
 def _format_change(runs: Sequence[RunRecord]) -> list[str]:
