@@ -15,7 +15,7 @@ from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import LabExecutor
-from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported
+from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported, require_supported
 from harness.rehearsal.lab_setup import in_initial_state
 from harness.report.pytest_summary import current_log
 from harness.tape import Tape
@@ -83,10 +83,9 @@ class Lab:
         if self._stated is not None:
             spec = spec.with_default_versions(self._stated.versions)
         check_references(spec)
-        if reason := explain_unsupported(self.backend, spec):
-            if self._skip is not None:
-                self._skip(reason)
-            raise BadInput(reason, todo="remove the field, or use another backend")
+        if self._skip is not None and (reason := explain_unsupported(self.backend, spec)):
+            self._skip(reason)
+        require_supported(self.backend, spec)
         if self._time_scale is not None:
             spec = replace(spec, time_scale=self._time_scale)
         executor = executors.create(self.backend, spec, tape=tape, keep=self._keep)

@@ -31,6 +31,12 @@ def drop_unsupported(backend: str, spec: ClusterSpec) -> ClusterSpec:
     return replace(spec, **{name: getattr(ClusterSpec(), name) for name in UNSUPPORTED_FIELDS.get(backend, ())})
 
 
+def require_supported(backend: str, spec: ClusterSpec) -> None:
+    """Raise :class:`BadInput` if ``backend`` would ignore a field of ``spec``."""
+    if reason := explain_unsupported(backend, spec):
+        raise BadInput(reason, todo="remove the field, or use another backend")
+
+
 def check_references(spec: ClusterSpec) -> None:
     """Raise :class:`BadInput` if a field names a node that the lab lacks, so that it would have no effect."""
     names = spec.node_names()

@@ -10,9 +10,11 @@ from typing import Any
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
+from harness.executors.spec_support import check_references, require_supported
 from harness.procedures.plan import Plan
 from harness.project.find import find_config
 from harness.rehearsal import campaign
+from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.tape import Tape
 
 
@@ -31,8 +33,20 @@ def with_stated_releases(spec: ClusterSpec) -> ClusterSpec:
 
 
 def create_cluster(backend: str, spec: ClusterSpec, tape: Tape | None = None, *, keep: bool = False) -> LabExecutor:
-    """Create a lab as :func:`harness.executors.create` does. If ``spec`` sets no versions, it gets the stated ones."""
-    return executors.create(backend, with_stated_releases(spec), tape, keep=keep)
+    """Create a lab in the state that ``spec`` describes, including its leaders and the nodes that are down.
+
+    If ``spec`` sets no versions, it gets the stated ones. See :func:`harness.executors.create` for the other arguments.
+    """
+    spec = with_stated_releases(spec)
+    check_references(spec)
+    require_supported(backend, spec)
+    lab = executors.create(backend, spec, tape, keep=keep)
+    try:
+        apply_initial_faults(lab, spec)
+    except BaseException:
+        lab.close()
+        raise
+    return lab
 
 
 @wraps(campaign.rehearse)

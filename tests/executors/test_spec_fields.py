@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import fields, replace
 
 import pytest
 
-from harness import scenario
+from harness import create_cluster, scenario
 from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import TODAY, ClusterSpec, ServerId
@@ -92,6 +93,13 @@ def test_field_changes_cluster_of_scenario(name: str) -> None:
             assert bool(has_effect(lab)) is expected
 
 
+@pytest.mark.parametrize("name", ["leaders", "down", "deleted", "begin", "deferred_lists"])
+def test_create_cluster_applies_initial_state(name: str) -> None:
+    values, has_effect = EFFECTS[name]
+    with closing(create_cluster("sim", replace(BASE, **values))) as lab:
+        assert has_effect(lab)
+
+
 @pytest.mark.parametrize(
     ("backend", "values"),
     [
@@ -110,6 +118,8 @@ def test_field_changes_cluster_of_scenario(name: str) -> None:
 def test_field_without_effect_is_rejected(backend: str, values: dict) -> None:
     with pytest.raises(BadInput, match=next(iter(values))):
         Lab(backend)(replace(BASE, **values))
+    with pytest.raises(BadInput, match=next(iter(values))):
+        create_cluster(backend, replace(BASE, **values))
 
 
 def test_initial_fault_is_injected_once_if_scenario_also_applies_it() -> None:
