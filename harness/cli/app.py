@@ -125,7 +125,10 @@ class Application(click.Group):
         if args[0] in VERBS:
             command_line = shlex.join(args)
             problem = f"{args[0]} needs a command before it"
-            apply_hint = f"`ovnswap apply {command_line}` runs them in a lab, or on your cluster with --backend kube"
+            if any(word.partition("=")[0] == "--backend" for word in args):
+                apply_hint = f"`ovnswap apply {command_line}` runs them"
+            else:
+                apply_hint = f"`ovnswap apply {command_line} --backend sim` runs them in a lab"
             ctx.fail(f"{problem} -> `ovnswap plan {command_line}` shows the steps; {apply_hint}")
         if args[0] not in COMMANDS:
             names = [

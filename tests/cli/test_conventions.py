@@ -131,7 +131,15 @@ def test_operation_given_without_subcommand_suggests_plan_and_apply(verb: str) -
     result = ovnswap(verb, "node 3", "cluster.txt")
     assert result.exit_code == ExitCode.USAGE
     assert f"`ovnswap plan {verb} 'node 3' cluster.txt`" in error_message(result)
-    assert f"`ovnswap apply {verb} 'node 3' cluster.txt`" in error_message(result)
+    assert f"`ovnswap apply {verb} 'node 3' cluster.txt --backend sim`" in error_message(result)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--backend", "sim")])
+def test_commands_suggested_for_bare_operation_work(options: tuple[str, ...]) -> None:
+    message = error_message(ovnswap("remove", "kube-ovn-control-plane3", *options))
+    commands = re.findall("`ovnswap (.*?)`", message)
+    assert [ovnswap(*command.split()).exit_code for command in commands] == [ExitCode.OK] * 2
 
 
 def test_watch_with_exit_code_stops_when_cluster_becomes_unsafe(
