@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -19,7 +20,7 @@ lazy from harness.executors.kube.executor import KubernetesExecutor
 lazy from harness.operations.callbacks import Callbacks, Proposal
 lazy from harness.operations.changes import ChangeResult, ResultKind
 lazy from harness.operations.stop_control import RunControl
-lazy from harness.procedures.plan import Plan
+lazy from harness.procedures.plan import NoteTiming, Plan, select_tasks
 lazy from harness.rehearsal.durations import estimate_durations
 lazy from harness.report import json_data
 lazy from harness.report.page import render
@@ -60,7 +61,10 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
     """
     view = executor.view()
     durations = estimate_durations(plan, view)
-    for line in plan_lines(plan, plan.forecast(view), durations=durations, changes=list_changes(plan, view)):
+    # The run's outcome lists the tasks that follow it.
+    later_tasks = select_tasks(plan.tasks, NoteTiming.AFTER)
+    shown = replace(plan, notes=tuple(note for note in plan.notes if note not in later_tasks))
+    for line in plan_lines(shown, plan.forecast(view), durations=durations, changes=list_changes(plan, view)):
         print_message(line.text)
     if until:
         print_message(f"Not all of these steps will run. The run stops as soon as {until}.")

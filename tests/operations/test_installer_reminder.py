@@ -81,3 +81,19 @@ def test_helm_command_has_context_only_if_cluster_is_named(operators: Operators,
     assert live[1].startswith("helm upgrade overlay kubeovn/kube-ovn -n releases ")
     assert live[2].startswith("lab --kubeconfig ")
     assert from_file[2].startswith('"${CONTEXT:?')
+
+
+@pytest.mark.parametrize("command", ["plan", "apply", "guide", "resume", "abort --rollback"])
+def test_command_prints_helm_advice_once(operators: Operators, command: str) -> None:
+    labels = {"app.kubernetes.io/managed-by": "Helm"}
+    operators.lab.kube.store.patch("Deployment", "kube-system", "ovn-central", {"metadata": {"labels": labels}})
+    if command in ("plan", "guide"):
+        result = operators.type(command, *REPLACE, stdin="r\n" * 80)
+    elif command == "apply":
+        result = operators.type(command, *REPLACE, *CONFIRMED)
+    else:
+        operators.killed_at("from sb", "apply", *REPLACE, *CONFIRMED)
+        result = operators.type(*command.split(), *CONFIRMED)
+    assert result.exit_code == 0, result.output
+    output = " ".join(result.output.split())
+    assert (output.count("helm upgrade"), output.count("ovnswap explain installer")) == (1, 1)
