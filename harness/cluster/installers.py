@@ -15,8 +15,9 @@ from typing import Any
 
 from harness.cluster.addresses import split_list
 from harness.cluster.kube_ovn_releases import parse_release
+from harness.cluster.names import MONITOR
 from harness.cluster.view import CENTRAL, ClusterView, Workload
-from harness.cluster.workload_fields import HelmAnnotations
+from harness.cluster.workload_fields import HelmAnnotations, read_node_affinity_terms
 from harness.util.quoting import word
 
 CHART_V1, CHART_V2 = "kube-ovn", "kube-ovn-v2"
@@ -24,12 +25,16 @@ REPOSITORY = "kubeovn"
 """The name that Kube-OVN's installation guide gives to its chart repository."""
 CONTEXT_OPTION = '--kube-context "${CONTEXT:?set it to the kubeconfig context}"'
 """The option that selects the cluster. The command line replaces it if it knows the context."""
+REUSE_VALUES, RESET_THEN_REUSE_VALUES = "--reuse-values", "--reset-then-reuse-values"
 
+_DEFAULT_LABEL_KEY = "kube-ovn/role"
 _CHART_V2_LABEL = "app.kubernetes.io/part-of"
 _FIRST_RELEASE_WITH_CHART_V2 = (14, 0)
 _FIRST_RELEASE_WITHOUT_REPLICA_COUNT = (13, 0)
 _FIRST_CHART_V1_THAT_EMPTIES_COMPATIBILITY = (13, 0)
 _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY = (15, 5)
+_FIRST_CHART_V2_PATCHES_WITH_EXACT_AFFINITY = {16: 23, 17: 4}
+"""The first patch of each release line in which ``masterNodes`` changes the node affinity. Later lines all do."""
 
 TLS_VALUE = "networking.ENABLE_SSL (chart v2: networking.enableSsl)"
 MEMORY_LIMIT_VALUE = "ovn-central.limits.memory (chart v2: central.resources.limits.memory)"
@@ -66,6 +71,21 @@ class InstalledChart:
     release_namespace: str = ""
     chart: str = ""
     version: str = ""
+    may_have_older_defaults: bool = False
+    """Whether the release may use the defaults of an earlier chart version, as it does after ``--reuse-values``."""
+
+    @property
+    def reuse_option(self) -> str:
+        """The option with which an upgrade keeps the release's other values.
+
+        ``--reuse-values`` also keeps the defaults that the release was installed with, but passes a stored null to the
+        templates. Chart v2 copies whole maps into its workloads, so a null that has removed the default node label
+        becomes a requirement that no node meets. ``--reset-then-reuse-values`` removes such a key again, but takes the
+        defaults of the named chart. Chart v1 has no need for that, and would lose an edited values.yaml.
+        """
+        if self.chart not in (CHART_V2, "") or self.may_have_older_defaults:
+            return REUSE_VALUES
+        return RESET_THEN_REUSE_VALUES
 
     @property
     def may_need_replica_count(self) -> bool:
@@ -100,10 +120,51 @@ def find_installed_chart(view: ClusterView) -> InstalledChart:
     central = view.workload(CENTRAL)
     owner = central.helm if central is not None else HelmAnnotations()
     stated = next((workload.helm for workload in view.workloads if workload.helm.chart), HelmAnnotations())
-    # A chart's default image has the chart's version. The annotation takes precedence, because a value can select
+    # A chart's default image has the chart's version. The stated version takes precedence, because a value can select
     # another image.
     version = stated.chart_version or view.versions.kube_ovn
-    return InstalledChart(owner.release_name, owner.release_namespace, stated.chart or _infer_chart(view), version)
+    # Another image can also be the default that an upgrade with --reuse-values has kept. In chart v2, such an upgrade
+    # works only if no null has removed the default label.
+    has_other_image = parse_release(version) != parse_release(view.versions.kube_ovn)
+    return InstalledChart(
+        release_name=owner.release_name,
+        release_namespace=owner.release_namespace,
+        chart=stated.chart or _infer_chart(view),
+        version=version,
+        may_have_older_defaults=has_other_image and view.label[0] == _DEFAULT_LABEL_KEY,
+    )
+
+
+def would_list_change_affinity(view: ClusterView) -> bool:
+    """Check whether the chart finds the members by label, and would change their node affinity if it got a list.
+
+    Without ``masterNodes``, recent versions of chart v2 let an empty value in ``masterNodesLabels`` match every value.
+    With it, they require the empty value itself (central-deployment.yaml). The affinity then changes, which restarts
+    every member, and excludes the nodes whose label has another value.
+    """
+    installed, central = find_installed_chart(view), view.workload(CENTRAL)
+    if central is None or installed.chart != CHART_V2 or not _may_require_exact_labels(installed.version):
+        return False
+    terms = read_node_affinity_terms(central.placing) or []
+    operators = [expression["operator"] for term in terms for expression in term.get("matchExpressions") or []]
+    if "Exists" not in operators:
+        return False
+    # The chart also gives the terms of its labels to kube-ovn-monitor. Any other terms are the user's own affinity,
+    # which applies only if the values have a list and no labels.
+    monitor = view.workload(MONITOR)
+    if monitor is None or not monitor.placing:
+        return True
+    monitor_terms = read_node_affinity_terms(monitor.placing) or []
+    return all(term in monitor_terms for term in terms)
+
+
+def _may_require_exact_labels(version: str) -> bool:
+    minor, patch = parse_release(version)
+    first_patches = _FIRST_CHART_V2_PATCHES_WITH_EXACT_AFFINITY
+    if minor in first_patches:
+        return patch >= first_patches[minor]
+    # An unknown version parses as (0, 0).
+    return minor == 0 or minor > max(first_patches)
 
 
 def _infer_chart(view: ClusterView) -> str:
@@ -128,7 +189,7 @@ def format_upgrade(installed: InstalledChart, addresses: Sequence[str], *, runs_
     namespace = _quote_or_require(installed.release_namespace, "RELEASE_NAMESPACE")
     version = _quote_or_require(installed.version, "CHART_VERSION")
     # Without these options, Helm would select the newest chart and reset every other value, including TLS.
-    options = [f"--version {version}", "--reuse-values"]
+    options = [f"--version {version}", installed.reuse_option]
     if not runs_hooks:
         options.append("--no-hooks")
     options += [f"--set {word(assignment)}" for assignment in list_assignments(installed, addresses)]
@@ -194,18 +255,21 @@ def describe_suspension(workload: Workload) -> str:
     return _SUSPEND_ADVICE.get(workload.managed_by, unknown)
 
 
-def revert_prevention_advice(workload: Workload, addresses: str) -> str:
+def revert_prevention_advice(workload: Workload, addresses: str, *, discovers_members: bool = False) -> str:
     """Explain how to keep the managing tool from reverting a change to ``addresses``. Return "" for no known tool.
 
     Every rendering of the chart regenerates NODE_IPS, OVN_DB_IPS and the replica count (``kubeovn.ovnCentralNodeIPs``,
     ``nodeCount``). Argo CD uses ``helm template``, which cannot look up nodes. Without an explicit list, it renders one
-    replica and no addresses.
+    replica and no addresses. ``discovers_members`` is the result of :func:`would_list_change_affinity`.
     """
     by = workload.managed_by
     if by in _SUSPEND_ADVICE:
+        if discovers_members:
+            task = "leave masterNodes unset, because it would change the node affinity of ovn-central"
+        else:
+            task = f"set MASTER_NODES (masterNodes in chart v2) to {addresses} in the values of Kube-OVN's chart"
         return (
-            f"{by} would revert this change during the run. Before the run, {_SUSPEND_ADVICE[by]}. Afterwards, set "
-            f"MASTER_NODES (masterNodes in chart v2) to {addresses} in the values of Kube-OVN's chart, "
+            f"{by} would revert this change during the run. Before the run, {_SUSPEND_ADVICE[by]}. Afterwards, {task}, "
             f"then re-enable {by}"
         )
     if by != HELM:

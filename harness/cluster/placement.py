@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Node, installers
-from harness.cluster.workload_fields import Object
+from harness.cluster.workload_fields import Object, read_node_affinity_terms
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -81,7 +81,7 @@ def labels_needed(placement: Object) -> dict[str, str]:
     selector: dict[str, str] = dict(placement.get("nodeSelector") or {})
     named = [
         expression
-        for term in _node_affinity_terms(placement) or []
+        for term in read_node_affinity_terms(placement) or []
         for expression in term.get("matchExpressions") or []
     ]
     required = {
@@ -140,16 +140,9 @@ def scheduling_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
     return None
 
 
-def _node_affinity_terms(placement: Object) -> list[Object] | None:
-    """Return the terms of the required node affinity, or None if the pod has no such affinity."""
-    affinity = (placement.get("affinity") or {}).get("nodeAffinity") or {}
-    required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
-    return list(required.get("nodeSelectorTerms") or []) if required else None
-
-
 def _satisfies_placement(placement: Object, labels: Mapping[str, str]) -> bool:
     """Check whether ``labels`` satisfy the affinity and nodeSelector. The key ``metadata.name`` is the node name."""
-    terms = _node_affinity_terms(placement)
+    terms = read_node_affinity_terms(placement)
     chosen = terms is None or any(
         all(
             _matches_expression(expression, labels)

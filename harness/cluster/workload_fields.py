@@ -23,6 +23,7 @@ OtherAddresses = Mapping[str, Mapping[str, str]]
 """The address variables of each container and init container except the main one, by the container's name."""
 
 _CHART_AND_VERSION = re.compile(r"(?P<chart>kube-?ovn)-(?P<version>v?\d+\.\d+\.\d+[\w.+-]*)", re.ASCII)
+_CHART_V2_AND_VERSION = re.compile(r"(?P<chart>kube-ovn-v2)-(?P<version>v?\d+\.\d+\.\d+[\w.-]*)", re.ASCII)
 # Anyone who can edit a workload can set its annotations. Helm accepts only these names, and none looks like an option.
 _DNS_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
 
@@ -81,6 +82,13 @@ def _has_one_pod_per_node(template: Object) -> bool:
     return any(pod.get("hostNetwork") or port.get("hostPort") for port in ports)
 
 
+def read_node_affinity_terms(placement: Object) -> list[Object] | None:
+    """Return the terms of the required node affinity, or None if the pod has no such affinity."""
+    affinity = (placement.get("affinity") or {}).get("nodeAffinity") or {}
+    required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
+    return list(required.get("nodeSelectorTerms") or []) if required else None
+
+
 def read_other_addresses(pod_spec: Mapping[str, Any], main: str) -> OtherAddresses:
     """Return the address variables of the containers in ``pod_spec`` that are not named ``main``."""
     return {
@@ -110,9 +118,10 @@ def with_variable(containers: OtherAddresses | None, variable: str, value: str) 
 
 @dataclass(frozen=True, slots=True)
 class HelmAnnotations:
-    """The Helm release of a workload. A field is "" if the annotations do not give it.
+    """The Helm release of a workload. A field is "" if the metadata does not give it.
 
-    Helm sets the name and the namespace on every object. Only chart v1 gives its name and version, on ovs-ovn.
+    Helm sets the name and the namespace on every object. Only ovs-ovn has the chart's name and version, which chart v1
+    puts in an annotation and chart v2 in a label.
     """
 
     release_name: str = ""
@@ -124,7 +133,10 @@ class HelmAnnotations:
 def read_helm_annotations(metadata: Mapping[str, Any]) -> HelmAnnotations:
     """Return the valid Helm annotations in an object's ``metadata``."""
     annotations = metadata.get("annotations") or {}
+    labels = metadata.get("labels") or {}
     match = _CHART_AND_VERSION.fullmatch(str(annotations.get("chart-version", "")))
+    if match is None:
+        match = _CHART_V2_AND_VERSION.fullmatch(str(labels.get("helm.sh/chart", "")))
     return HelmAnnotations(
         release_name=_read_name(annotations, "meta.helm.sh/release-name"),
         release_namespace=_read_name(annotations, "meta.helm.sh/release-namespace"),

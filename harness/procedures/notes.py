@@ -23,10 +23,11 @@ from harness.cluster.installers import (
     CHART_V1,
     CHART_V2,
     CONTEXT_OPTION,
-    REPOSITORY,
+    RESET_THEN_REUSE_VALUES,
     InstalledChart,
     find_installed_chart,
     format_upgrade,
+    would_list_change_affinity,
 )
 from harness.cluster.names import MONITOR
 from harness.cluster.procedure_names import PlanVerb
@@ -38,7 +39,7 @@ from harness.procedures.plan import NoteTiming, Plan, Task, select_tasks
 from harness.procedures.planning import lookup
 from harness.procedures.steps import StopCentral
 from harness.procedures.steps.base import Removal
-from harness.util.phrases import count_noun
+from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import word
 
 _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS)
@@ -48,24 +49,18 @@ _FLUX_ROLLBACK = (
     "in the HelmRelease"
 )
 
-_PURPOSE = (
-    "run the Helm command below right after the change. It stores the member list, and keeps all other values. "
-    "Without it, a rollback restores the list of Helm's last revision, as a failed --atomic upgrade does. "
-    "If Helm reports a conflict, the list does not match the cluster, so do not force the upgrade"
-)
-_RESULT = (
-    "the list is stored only if the Helm command prints STATUS: deployed. If the command fails, Helm's next upgrade "
-    "restores the old list, even if Helm shows the new values. Fix the cause, and rerun the command until it succeeds"
-)
+_MANUAL = "ovnswap explain installer"
 _HOOKS_RUN = (
-    "the Helm command runs the chart's hook, which ends OVN's compatibility mode, but fails while a node is down. "
+    "The command runs the chart's hook, which ends OVN's compatibility mode, but fails while a node is down. "
     "In that case, add --no-hooks, and run the command again without it once every node is Ready"
 )
 _HOOKS_PENDING = (
-    f"with chart {CHART_V2} before v1.15.5, the Helm command can start OVN's compatibility mode. "
+    f"With chart {CHART_V2} before v1.15.5, the command can start OVN's compatibility mode. "
     "To end that mode, run the command again without --no-hooks once every node is Ready"
 )
-_POSTPONEMENT = "To postpone a restart, postpone the command, and do not upgrade or roll back the release until then"
+_DISCOVERY = "The command leaves masterNodes empty, because a list would change the node affinity"
+_REORDERING = "The chart then sorts the list by node name, for which Helm 4 also needs --server-side=false"
+_LOCAL_CHART = "If you installed an edited copy of the chart, name that copy, or the command resets its defaults"
 
 # The controller skips an object whose status is filled in (pkg/controller/vip.go and ovn_*.go). It rewrites the ACLs of
 # a security group only if one is missing (security_group.go).
@@ -122,7 +117,10 @@ def _derive_notes(view: ClusterView, plan: Plan) -> Iterator[Task]:
     if outage_note:
         yield Task(outage_note, NoteTiming.BEFORE)
     elif _syncs_continuously(central):
-        yield Task(installers.revert_prevention_advice(central, join_list(members)), NoteTiming.BEFORE)
+        advice = installers.revert_prevention_advice(
+            central, join_list(members), discovers_members=would_list_change_affinity(view)
+        )
+        yield Task(advice, NoteTiming.BEFORE)
     if removed and view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
         yield Task(_warn_about_remote_clients(removed), NoteTiming.BEFORE)
     yield from _describe_members(view, central, members, risk=_describe_risk(removed, added), planned=plan.steps)
@@ -222,65 +220,90 @@ def _describe_members(
     """Yield the notes that give the final list, the place where it belongs, and the ``risk`` of an outdated one."""
     if not members:
         return
+    if central.managed_by == installers.HELM:
+        notes = _describe_helm_upgrade(view, members, risk=risk, planned=planned)
+        yield from (Task(note, NoteTiming.AFTER) for note in notes)
+        return
     addresses = join_list(members)
     if _syncs_continuously(central):
-        task = (
-            f"after the run, make sure that the Kube-OVN values or manifests list exactly {addresses}, "
-            f"then re-enable {central.managed_by}"
-        )
+        source = "node labels select" if would_list_change_affinity(view) else "Kube-OVN values or manifests list"
+        task = f"after the run, make sure that the {source} exactly {addresses}, then re-enable {central.managed_by}"
     else:
         task = (
             "before the Kube-OVN installer runs again, make sure that its values, inventory or node label select "
             f"exactly {addresses}"
         )
-    yield Task(f"{task}. {risk}. For the setting, see ovnswap explain installer", NoteTiming.AFTER)
-    if central.managed_by == installers.HELM:
-        yield from (Task(note, NoteTiming.AFTER) for note in describe_helm_upgrade(view, members, planned))
-    elif _syncs_continuously(central) and find_installed_chart(view).may_need_replica_count:
+    yield Task(f"{task}. {risk}. For the setting, see {_MANUAL}", NoteTiming.AFTER)
+    if _syncs_continuously(central) and find_installed_chart(view).may_need_replica_count:
         yield Task(f"up to v1.12, the chart also needs the value replicaCount: {len(members)}", NoteTiming.AFTER)
     if central.managed_by == installers.FLUX:
         yield Task(_FLUX_ROLLBACK, NoteTiming.AFTER)
 
 
-def describe_helm_upgrade(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> Iterator[str]:
-    """Yield the notes for a cluster with ``members`` after the steps ``planned``. The last one is the command."""
+def _describe_helm_upgrade(
+    view: ClusterView, members: tuple[str, ...], *, risk: str, planned: Sequence[steps.Step]
+) -> tuple[str, str]:
+    """Return the advice and the command for a cluster with ``members`` after the steps ``planned``.
+
+    The advice must not hide the result of a run, so it leaves the details that apply to every cluster to the manual.
+    """
     installed = find_installed_chart(view)
     central = view.workload(CENTRAL)
     is_set = central.sets_version_compatibility if central is not None else None
     needs_hook = installed.may_start_compatibility_mode(is_set=is_set)
     # Storing the list is more urgent, so the hook runs only if it is likely to be needed and can succeed.
     runs_hooks = needs_hook and bool(installed.version) and all(node.ready for node in view.nodes)
-    yield _PURPOSE
-    yield _RESULT
+    sentences = [
+        f"right after the run, store {join_list(members)} with the Helm command below",
+        risk,
+        "The command must match the installed chart (helm list --all-namespaces), and print STATUS: deployed",
+    ]
+    if installed.reuse_option == RESET_THEN_REUSE_VALUES:
+        sentences.append(_LOCAL_CHART)
+    if unknown := _list_unknown_variables(installed):
+        sentences.append(f"First set these shell variables: {', '.join(unknown)}")
+    assigned = rendered = members
+    restarts = list(_describe_compatibility_restart(installed, is_set=is_set))
+    if would_list_change_affinity(view):
+        discovered = _sort_by_node_name(view, members)
+        # Another order restarts every client too. A list avoids that, but only nodes with an empty label still match.
+        if discovered != members and not view.label[1]:
+            restarts.append(f"{CENTRAL} without ovnswap's checks, because the list changes its node affinity")
+        else:
+            assigned, rendered = (), discovered
+            sentences.append(_DISCOVERY)
+    if rendered != members:
+        sentences.append(_REORDERING)
     if needs_hook:
-        yield _HOOKS_RUN if runs_hooks else _HOOKS_PENDING
-    yield _describe_restarts(view, installed, members, planned, is_set=is_set)
-    yield _describe_source(installed)
-    yield f"{format_upgrade(installed, members, runs_hooks=runs_hooks)} {CONTEXT_OPTION}"
+        sentences.append(_HOOKS_RUN if runs_hooks else _HOOKS_PENDING)
+    restarts += _describe_list_restarts(view, rendered, planned)
+    if restarts:
+        sentences.append(f"The command restarts the pods of {'. It also restarts '.join(restarts)}")
+    sentences.append(f"For details, see {_MANUAL}")
+    return ". ".join(sentences), f"{format_upgrade(installed, assigned, runs_hooks=runs_hooks)} {CONTEXT_OPTION}"
 
 
-def _describe_restarts(
-    view: ClusterView,
-    installed: InstalledChart,
-    members: Sequence[str],
-    planned: Sequence[steps.Step],
-    *,
-    is_set: bool | None,
-) -> str:
-    """Return the note about restarts. ``is_set`` is whether ovn-central has a value for OVN_VERSION_COMPATIBILITY."""
-    restarts = []
+def _sort_by_node_name(view: ClusterView, members: tuple[str, ...]) -> tuple[str, ...]:
+    """Return ``members`` in the order in which a chart finds their nodes."""
+    names = {node.address: node.name for node in view.nodes}
+    return tuple(sorted(members, key=lambda address: names.get(address, address)))
+
+
+def _describe_compatibility_restart(installed: InstalledChart, *, is_set: bool | None) -> Iterator[str]:
+    """Describe the restart for OVN_VERSION_COMPATIBILITY, if there is one. ``is_set`` is whether it has a value."""
     if installed.may_change_version_compatibility(is_set=is_set):
         is_certain = is_set is not None and bool(installed.chart and installed.version)
         cause = f"{'because' if is_certain else 'if'} the chart changes OVN_VERSION_COMPATIBILITY"
-        restarts.append(f"{CENTRAL} without ovnswap's checks, {cause}")
+        yield f"{CENTRAL} without ovnswap's checks, {cause}"
+
+
+def _describe_list_restarts(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> Iterator[str]:
+    """Describe the restarts of the workloads that do not have the list ``members`` after the steps ``planned``."""
     if outdated := _list_outdated_workloads(view, members, planned):
-        restarts.append(f"{' and '.join(outdated)}, because the run does not give them this exact list")
+        yield f"{join_names(outdated)}, because the run does not give them this exact list"
     # No plan updates this DaemonSet, and a view does not have its list.
     if view.workload(DPDK_DAEMONSET) is not None:
-        restarts.append(f"{DPDK_DAEMONSET} if it has another list, which interrupts the traffic of each DPDK node")
-    if not restarts:
-        return "the Helm command restarts no pod, unless Helm reverts a manual change of a workload"
-    return f"the Helm command restarts the pods of {'. It also restarts '.join(restarts)}. {_POSTPONEMENT}"
+        yield f"{DPDK_DAEMONSET} if it has another list, which interrupts the traffic of each DPDK node"
 
 
 def _list_outdated_workloads(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> list[str]:
@@ -300,25 +323,15 @@ def _list_outdated_workloads(view: ClusterView, members: Sequence[str], planned:
     return [name for name, listed in lists.items() if listed != join_list(tuple(members))]
 
 
-def _describe_source(installed: InstalledChart) -> str:
-    """Return the note about the parts of the command that the cluster does not show."""
+def _list_unknown_variables(installed: InstalledChart) -> list[str]:
+    """Return the shell variables for the parts of the command that the cluster does not show."""
     variables = {
         "RELEASE": installed.release_name,
         "RELEASE_NAMESPACE": installed.release_namespace,
         f"CHART ({CHART_V1} or {CHART_V2})": installed.chart,
         "CHART_VERSION": installed.version,
     }
-    # An upgrade with another chart would replace the release's objects, and the values would have other keys.
-    sentences = [
-        "compare the Helm command with the release's chart and version (helm list --all-namespaces)",
-        f"It assumes a chart repository named {REPOSITORY}",
-        "If Kube-OVN is a subchart, set the list in its parent instead",
-    ]
-    if unknown := [name for name, value in variables.items() if not value]:
-        sentences.append(f"Set these shell variables from that output: {', '.join(unknown)}")
-    if not installed.chart:
-        sentences.append("The command has the keys of both charts, and each chart ignores the other's")
-    return ". ".join(sentences)
+    return [name for name, value in variables.items() if not value]
 
 
 def describe_unrepaired_rows(view: ClusterView, plan: Plan) -> Iterator[Task]:

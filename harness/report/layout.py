@@ -20,7 +20,7 @@ _SUBCOMMANDS = (
 )
 """The subcommands of ovnswap. They distinguish a command from a sentence such as "ovnswap cannot read the file"."""
 
-HELM_COMMAND = re.compile(r"\bhelm upgrade \S+ \S+/.*--reuse-values .*")
+HELM_COMMAND = re.compile(r"\bhelm upgrade \S+ \S+/.*--(?:reset-then-)?reuse-values .*")
 """Matches the Helm command at the end of a note. Its first half alone would restore the earlier members."""
 
 _COMMAND = re.compile(

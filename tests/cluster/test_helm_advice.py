@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import CENTRAL, installers
+from harness.cluster.names import MONITOR
 from harness.cluster.workload_fields import HelmAnnotations, read_helm_annotations
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
@@ -24,12 +25,14 @@ A, B, C, D = names_of(4)
 LIST = "172.18.0.3,172.18.0.4,172.18.0.6"
 V1_LIST, V2_LIST = "MASTER_NODES=" + LIST.replace(",", "\\,"), f"masterNodes={{{LIST}}}"
 OWNER = HelmAnnotations("overlay", "releases")
+REUSE, RESET_THEN_REUSE = "--reuse-values", "--reset-then-reuse-values"
 
 
 def create_view(release="v1.16.2", *, chart="", tool=installers.HELM, owner=OWNER, **central):
-    """Return a view. ``chart`` is v2 for the labels of that chart, or else the annotation of ovs-ovn."""
+    """Return a view. ``chart`` is v2 for the labels of that chart, or else the name that ovs-ovn states."""
     cluster = healthy(3, 1).put_workload(CENTRAL, managed_by=tool, helm=owner, **central)
-    cluster.put_workload("ovs-ovn", helm=read_helm_annotations({"annotations": {"chart-version": chart}}))
+    metadata = {"annotations": {"chart-version": chart}, "labels": {"helm.sh/chart": chart}}
+    cluster.put_workload("ovs-ovn", helm=read_helm_annotations(metadata))
     view = cluster.view()
     labels = {"app.kubernetes.io/part-of": "kube-ovn"} if chart == "v2" else {}
     pods = tuple(replace(pod, labels={**pod.labels, **labels}) for pod in view.pods)
@@ -53,22 +56,74 @@ def list_notes(view, **options):
 
 
 @pytest.mark.parametrize(
-    ("release", "annotation", "chart", "version", "assignments"),
+    ("release", "annotation", "chart", "version", "option", "assignments"),
     [
-        ("v1.16.2", "kube-ovn-v1.16.2", "kube-ovn", "v1.16.2", [V1_LIST]),
-        ("v1.16.2", "kube-ovn-v1.15.24", "kube-ovn", "v1.15.24", [V1_LIST]),
-        ("v1.16.2", "v2", "kube-ovn-v2", "v1.16.2", [V2_LIST]),
-        ("v1.13.15", "", "kube-ovn", "v1.13.15", [V1_LIST]),
-        ("v1.12.35", "", "kube-ovn", "v1.12.35", [V1_LIST, "replicaCount=3"]),
+        ("v1.16.2", "kube-ovn-v1.16.2", "kube-ovn", "v1.16.2", REUSE, [V1_LIST]),
+        ("v1.16.2", "kube-ovn-v1.15.24", "kube-ovn", "v1.15.24", REUSE, [V1_LIST]),
+        ("v1.16.2", "v2", "kube-ovn-v2", "v1.16.2", RESET_THEN_REUSE, [V2_LIST]),
+        ("v1.15.5", "kube-ovn-v2-1.15.5", "kube-ovn-v2", "1.15.5", RESET_THEN_REUSE, [V2_LIST]),
+        ("v1.15.24", "kube-ovn-v2-v1.16.2", "kube-ovn-v2", "v1.16.2", REUSE, [V2_LIST]),
+        ("v1.13.15", "", "kube-ovn", "v1.13.15", REUSE, [V1_LIST]),
+        ("v1.12.35", "", "kube-ovn", "v1.12.35", REUSE, [V1_LIST, "replicaCount=3"]),
     ],
 )
-def test_command_names_installed_release(release, annotation, chart, version, assignments):
+def test_command_names_installed_release(release, annotation, chart, version, option, assignments):
     command = find_command(list_notes(create_view(release, chart=annotation))[-1])
     values = [word for assignment in assignments for word in ("--set", assignment)]
     assert run_command(command, CONTEXT="east") == [
-        *("upgrade", "overlay", f"kubeovn/{chart}", "-n", "releases", "--version", version, "--reuse-values"),
+        *("upgrade", "overlay", f"kubeovn/{chart}", "-n", "releases", "--version", version, option),
         *("--no-hooks", *values, "--kube-context", "east"),
     ]
+
+
+def test_command_for_chart_v2_with_custom_label_resets_defaults_despite_other_image():
+    view = create_view("v1.15.24", chart="kube-ovn-v2-v1.16.2")
+    installed = installers.find_installed_chart(replace(view, label=("example.org/ovn", "true")))
+    assert (installed.version, installed.reuse_option) == ("v1.16.2", RESET_THEN_REUSE)
+
+
+def require_label(operator):
+    values = {"values": ["master"]} if operator == "In" else {}
+    terms = [{"matchExpressions": [{"key": "kube-ovn/role", "operator": operator, **values}]}]
+    return {
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    }
+
+
+@pytest.mark.parametrize(
+    ("release", "chart", "operator", "has_list"),
+    [
+        ("v1.15.39", "v2", "Exists", True),
+        ("v1.16.22", "v2", "Exists", True),
+        ("v1.16.23", "v2", "Exists", False),
+        ("v1.17.3", "v2", "Exists", True),
+        ("v1.17.4", "v2", "Exists", False),
+        ("v1.18.0", "v2", "Exists", False),
+        ("", "v2", "Exists", False),
+        ("v1.17.4", "v2", "In", True),
+        ("v1.17.4", "kube-ovn-v1.17.4", "Exists", True),
+    ],
+)
+@pytest.mark.parametrize("tool", [installers.HELM, installers.FLUX])
+def test_advice_has_list_unless_it_changes_node_affinity(tool, release, chart, operator, has_list):
+    plan = guarded.replace(create_view(release, chart=chart, tool=tool, placing=require_label(operator)), C, D)
+    setting = plan.tasks[-1 if tool == installers.HELM else 0].text
+    assert (LIST in setting.replace("\\", "")) == has_list
+
+
+@pytest.mark.parametrize("has_same_affinity", [True, False])
+def test_command_has_list_if_affinity_does_not_come_from_labels(has_same_affinity):
+    view = create_view("v1.17.6", chart="v2", placing=require_label("Exists"))
+    placing = require_label("Exists") if has_same_affinity else {"nodeSelector": {"kubernetes.io/os": "linux"}}
+    monitor = replace(view.workload(CENTRAL), name=MONITOR, app=MONITOR, env={}, placing=placing)
+    command = list_notes(replace(view, workloads=(*view.workloads, monitor)))[-1]
+    assert ("masterNodes=" if has_same_affinity else V2_LIST) in run_command(command, CONTEXT="east")
+
+
+@pytest.mark.parametrize("chart", ["kube-ovn-v1.16.2", "v2"])
+def test_advice_is_one_short_note_and_command(chart):
+    advice, _ = list_notes(create_view(chart=chart, sets_version_compatibility=False))
+    assert len(wrap_text(advice, "next:    ")) <= 7
 
 
 def test_command_does_not_run_until_every_unknown_part_is_set():
@@ -150,8 +205,9 @@ def test_sync_tool_gets_settings_instead_of_command(tool, release):
     assert ("replicaCount: 3" in text) == (release == "v1.12.35")
 
 
-def test_exports_and_wrapped_output_have_same_command_on_one_line():
-    view = create_view(chart="kube-ovn-v1.16.2")
+@pytest.mark.parametrize("chart", ["kube-ovn-v1.16.2", "v2"])
+def test_exports_and_wrapped_output_have_same_command_on_one_line(chart):
+    view = create_view(chart=chart)
     plan = guarded.replace(view, C, D)
     command = find_command(plan.notes[-1])
     script = render_script(plan, plan.forecast(view), view)
@@ -179,4 +235,4 @@ def test_saved_plan_loses_earlier_helm_advice(start):
 def test_revert_prevention_advice_has_complete_command():
     advice = installers.revert_prevention_advice(create_view().workload(CENTRAL), LIST)
     arguments = run_command(find_command(advice), CHART="kube-ovn", CHART_VERSION="v1.16.2", CONTEXT="east")
-    assert {"overlay", "--reuse-values", V1_LIST, V2_LIST} <= set(arguments)
+    assert {"overlay", RESET_THEN_REUSE, V1_LIST, V2_LIST} <= set(arguments)

@@ -121,6 +121,28 @@ def test_default_directory_is_change_if_cluster_uses_another(options: str, is_ch
     assert ("OVN_DIR" in describe(options, view=replace(VIEW, directory="/data/ovn"))) is is_changed
 
 
+@pytest.mark.parametrize(
+    ("chart", "key", "option", "is_simulated"),
+    [
+        (V2, "example.org/ovn", "--reuse-values", False),
+        (V2, "example.org/ovn", "--reset-then-reuse-values", True),
+        (V2, "kube-ovn/role", "--reuse-values", True),
+        (V1, "example.org/ovn", "--reuse-values", True),
+    ],
+)
+def test_reuse_values_is_not_simulated_for_chart_v2_with_custom_label(
+    chart: str, key: str, option: str, is_simulated: bool
+) -> None:
+    assert (describe(f"{option} --set a=1", chart, replace(VIEW, label=(key, "true"))) == "") is is_simulated
+
+
+@pytest.mark.parametrize(("chart", "option"), [(V1, "--reuse-values"), (V2, "--reset-then-reuse-values")])
+def test_advice_recommends_option_that_keeps_custom_label(chart: str, option: str) -> None:
+    view = replace(VIEW, label=("example.org/ovn", "true"))
+    assert option in describe("--set a=1", chart, view).split()
+    assert describe(f"--set a=1 {option}", chart, view) == ""
+
+
 @pytest.mark.parametrize(("release", "is_changed"), [("v1.12.35", True), ("v1.13.15", False)])
 def test_replica_count_matters_only_in_v1_12(release: str, is_changed: bool) -> None:
     view = replace(VIEW, versions=replace(VIEW.versions, kube_ovn=release))

@@ -252,7 +252,7 @@ def test_failed_atomic_upgrade_restores_old_members_without_printed_command(rele
 
 def test_command_without_reuse_values_turns_tls_off(release):
     release.install(CHART_V2, HELM_3)
-    release.run(HELM_3, release.apply(*REPLACE).replace(" --reuse-values", ""))
+    release.run(HELM_3, release.apply(*REPLACE).replace(" --reset-then-reuse-values", ""))
     assert read_variable(release.read_specs()["ovn-central"], "ENABLE_SSL") == "false"
     assert not release.has_tls_secret()
 

@@ -12,6 +12,7 @@ from typing import Any
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
+from harness.cluster.installers import RESET_THEN_REUSE_VALUES, REUSE_VALUES
 from harness.emulator.helm.chart import (
     CHART_V1,
     CHART_V2,
@@ -83,6 +84,11 @@ class ChartUpgrade:
     def _merged_values(self) -> dict[str, Any]:
         return merge_values(self.chart_values, self.values)
 
+    @property
+    def _reuse_option(self) -> str:
+        """The option that messages recommend. ``InstalledChart.reuse_option`` explains the choice."""
+        return RESET_THEN_REUSE_VALUES if self.chart.keys is CHART_V2 else REUSE_VALUES
+
     def after(self, previous: ChartUpgrade | None) -> ChartUpgrade:
         """Return this upgrade with the values that it reuses from the ``previous`` upgrade in the same procedure."""
         if previous is None or not self.keeps_installation:
@@ -115,6 +121,7 @@ class ChartUpgrade:
             self._describe_tls_change(has_tls)
             or describe_chart_change(self._list_versions(), view.versions.kube_ovn)
             or self._describe_wrong_replica_count(view, installed_replicas)
+            or self._describe_stored_null(view)
             or next(self._describe_changes(self.chart.keys, view), "")
         )
 
@@ -136,7 +143,8 @@ class ChartUpgrade:
         if has_tls is None and self._find_tls() is not None:
             yield Assumption("assumes a cluster without TLS; pass a cluster file to check that", "assumes no TLS")
         if not self.keeps_installation:
-            yield Assumption("assumes that no stored Helm value is lost without --reuse-values", "no --reuse-values")
+            option = self._reuse_option
+            yield Assumption(f"assumes that no stored Helm value is lost without {option}", f"no {option}")
         if not (self.chart.is_local or self.chart.release or any(self.command.get_all("version")[-1:])):
             yield Assumption("assumes that the newest chart is installed, because --version is missing", "no --version")
         if self.chart.is_local and self.chart.values is None and not _keeps_old_defaults(self.command):
@@ -182,6 +190,15 @@ class ChartUpgrade:
         cause = f"the chart of {release} uses it although the list has {member_count} members"
         return f"{setting} is not simulated ({cause}) -> {fix}"
 
+    def _describe_stored_null(self, view: ClusterView) -> str:
+        """Describe an upgrade that passes the null for chart v2's default label to the templates, or return ""."""
+        default_key, _ = DEFAULT_LABEL
+        # Helm merges maps, so values select another label only with a null for the default key.
+        if self.chart.keys is not CHART_V2 or view.label[0] == default_key or not _keeps_old_defaults(self.command):
+            return ""
+        cause = f"a stored null for {default_key} in {CHART_V2.label} makes {CENTRAL} unschedulable"
+        return f"{REUSE_VALUES} is not simulated with a custom node label ({cause}) -> use {RESET_THEN_REUSE_VALUES}"
+
     def _find_tls(self) -> object:
         """Return the value of the chart's switch for TLS, or None if the installed value stays."""
         value = self._look_up_changed(self.chart.keys.tls, default=False)
@@ -198,7 +215,7 @@ class ChartUpgrade:
             fix = "pass a cluster file" if has_tls is None else "remove the quotes"
             return f"the Helm value {name}={_format_value(value)} is not simulated ({cause}) -> {fix}"
         why = "a restarted member cannot connect to the others with another protocol, so the rollout loses quorum"
-        fix = f"set {name}={_format_value(has_tls)}, or omit that value and add --reuse-values"
+        fix = f"set {name}={_format_value(has_tls)}, or omit that value and add {self._reuse_option}"
         return KnownHarm(f"the upgrade turns TLS {'on' if value else 'off'}", why, fix)
 
     def _look_up_changed(self, name: str, default: object) -> object:
@@ -236,7 +253,7 @@ class ChartUpgrade:
                 continue
             cause = f"the cluster has {_format_value(current)}"
             if value is _ABSENT:
-                fix = "pass the current value, or add --reuse-values"
+                fix = f"pass the current value, or add {self._reuse_option}"
                 yield f"resetting the Helm value {name} to its default is not simulated ({cause}) -> {fix}"
             else:
                 fix = "if your cluster already has this value, pass a cluster file, or else test on a real cluster"
@@ -244,7 +261,8 @@ class ChartUpgrade:
         for name, value in self._list_changed_settings(keys, view):
             yield (
                 f"the Helm value {name}={_format_value(value)} is not simulated (it changes how ovn-central runs) -> "
-                "if the release already has this value, omit it and add --reuse-values, or else test on a real cluster"
+                f"if the release already has this value, omit it and add {self._reuse_option}, "
+                "or else test on a real cluster"
             )
 
     def _list_changed_settings(self, keys: ChartKeys, view: ClusterView) -> Iterator[tuple[str, object]]:

@@ -205,7 +205,7 @@ def test_remove_is_refused_if_remaining_member_is_on_cordoned_node(printed: Call
         ({"annotations": {"argocd.argoproj.io/tracking-id": "net:apps/Deployment:net/x"}}, "Argo CD"),
         ({"labels": {"app.kubernetes.io/instance": "net"}}, "Argo CD"),
         ({"labels": {"helm.toolkit.fluxcd.io/name": "x", "app.kubernetes.io/managed-by": "Helm"}}, "spec.suspend"),
-        ({"labels": {"app.kubernetes.io/managed-by": "Helm"}}, "--reuse-values"),
+        ({"labels": {"app.kubernetes.io/managed-by": "Helm"}}, "helm upgrade"),
     ],
 )
 def test_plan_note_names_tool_that_manages_deployment(
