@@ -39,6 +39,7 @@ from harness.procedures.plan import NoteTiming, Plan, Task, select_tasks
 from harness.procedures.planning import lookup
 from harness.procedures.steps import StopCentral
 from harness.procedures.steps.base import Removal
+from harness.procedures.steps.command_lines import run_on_leader
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import word
 
@@ -365,9 +366,10 @@ def add_stop_notes(view: ClusterView, plan: Plan) -> Plan:
     if view.northd_probe_ms != configured:
         current = "MILLISECONDS" if view.northd_probe_ms is None else view.northd_probe_ms
         condition = "If you have changed it, set" if view.northd_probe_ms is None else "Set"
+        command = run_on_leader(view, Database.NB, f"ovn-nbctl set {northd.PROBE_INTERVAL_OPTION}={current}")
         notes.append(
             f"the restart resets ovn-northd's probe interval to {configured} ms, which can be too short for a large "
-            f"database. {condition} it again afterwards: kubectl ko nbctl set {northd.PROBE_INTERVAL_OPTION}={current}"
+            f"database. {condition} it again afterwards: `{command}`"
         )
     return add_installer_notes(view, replace(plan, notes=(*plan.notes, *notes)))
 

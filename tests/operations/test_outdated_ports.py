@@ -119,6 +119,7 @@ def test_verify_fails_only_while_ports_share_address(operators, ports):
     code, (shared, outdated) = verify_ports(operators)
     assert (code, shared["verdict"], outdated["verdict"]) == (1, "refused", "warn")
     assert all(word in shared["seen"] for word in ("job.default", "new.default", ports.pods["job"]))
+    assert shared["commands"][0].startswith(f"kubectl exec -n {operators.lab.view().namespace} ")
     assert "lsp-del" in outdated["commands"][0]
     run_step(ports.lab)
     code, (check,) = verify_ports(operators)

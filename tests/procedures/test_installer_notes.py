@@ -18,9 +18,10 @@ from harness.manual import Kind, load_entries
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
 from harness.procedures.custom.python_procedure import PythonProcedure
-from harness.procedures.notes import add_installer_notes
+from harness.procedures.notes import add_installer_notes, add_stop_notes
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.request import PlanRequest, build_plan
+from harness.report.layout import wrap_text
 from tests.support.paths import ROOT
 from tests.support.views import healthy, names_of
 
@@ -111,6 +112,12 @@ def test_repair_that_stops_central_gives_its_new_order():
     plan = build_plan(PlanRequest("guarded", "repair", A, accept_stall=True), view, no_files)
     assert steps.StopCentral((), ()) in plan.steps
     assert find_advice(plan) == [[f"{IP_B},{IP_A}"]]
+
+
+def test_note_about_probe_interval_has_command_for_namespace_on_one_line():
+    view = replace(managed_view(""), namespace="network", northd_probe_ms=60_000)
+    plan = add_stop_notes(view, Plan("guarded", "recover", None, None, (steps.StopCentral(("nb",), ()),)))
+    assert any(re.search(r"kubectl exec -n network .*=60000", line) for line in wrap_text(plan.notes[0]))
 
 
 def test_kick_without_address_update_omits_kicked_member():

@@ -39,6 +39,7 @@ from harness.operations.verify.not_checked import mark_failed_queries, report_no
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import RemoveOutdatedPorts, RestoreBackup, StageBackup
+from harness.procedures.steps.command_lines import run_on_leader
 from harness.procedures.steps.ports import (
     ORPHAN_RISK,
     RISK,
@@ -139,7 +140,7 @@ def verify_ports(view: ClusterView, access: RowAccess, sleep: Callable[[float], 
         router_ports, ports = client.read_router_ports(), client.read_all()
         # The ports were read at different times, so an address may only have moved from one port to another.
         sharing = [port for group in find_shared_addresses(ports).values() for port in group]
-        checks += _check_shared_addresses(list(client.read_again(sharing).values()))
+        checks += _check_shared_addresses(view, list(client.read_again(sharing).values()))
         # The controller has deleted the switches of deleted subnets at its start, so nb alone shows these ports.
         orphans = client.drop_deleted_router_ports(find_orphans(router_ports, ports, subnets=None))
         checks += [_warn_about_router_port(view, port) for port in orphans]
@@ -184,12 +185,13 @@ def _check_comparison(
             yield Check(PORTS, WARN, f"VIP {clean(vip)} has no port", todo=VIP_ADVICE)
 
 
-def _check_shared_addresses(ports: Sequence[SwitchPort]) -> Iterator[Check]:
+def _check_shared_addresses(view: ClusterView, ports: Sequence[SwitchPort]) -> Iterator[Check]:
     for (switch, ip), sharing in find_shared_addresses(ports).items():
         names = ", ".join(sorted(port.name for port in sharing))
         seen = clean(f"ports {names} share the address {ip} on switch {switch.name}")
-        todo = "delete the port whose owner no longer has this address: kubectl ko nbctl lsp-del PORT"
-        yield Check(PORTS, REFUSED, seen, "traffic for this address reaches only one of them", todo)
+        todo = "delete the port whose owner no longer has this address"
+        command = run_on_leader(view, Database.NB, "ovn-nbctl lsp-del PORT")
+        yield Check(PORTS, REFUSED, seen, "traffic for this address reaches only one of them", todo, (command,))
 
 
 def is_expected_to_serve(view: ClusterView, match: PortMatch) -> bool:

@@ -119,8 +119,8 @@ def test_printed_commands_set_probe_interval_of_northd(lab, monkeypatch):
     # A plan that stops ovn-central has a note on how to set the current value again.
     view = replace(lab.cluster.view(), northd_probe_ms=60_000)
     plan = add_stop_notes(view, Plan("guarded", "recover", None, None, (StopCentral(("nb",), ()),)))
-    (note,) = (note for note in plan.notes if "kubectl ko" in note)
-    run_printed(lab, find_kubectl_command(note))
+    (command,) = re.findall(r"`(kubectl .*)`", "\n".join(plan.notes))
+    run_printed(lab, command)
     assert read_interval() == 60_000
 
 
