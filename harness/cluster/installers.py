@@ -145,17 +145,20 @@ def would_list_change_affinity(view: ClusterView) -> bool:
     installed, central = find_installed_chart(view), view.workload(CENTRAL)
     if central is None or installed.chart != CHART_V2 or not _may_require_exact_labels(installed.version):
         return False
-    terms = read_node_affinity_terms(central.placing) or []
-    operators = [expression["operator"] for term in terms for expression in term.get("matchExpressions") or []]
-    if "Exists" not in operators:
+    if not any(expression["operator"] == "Exists" for expression in _list_affinity_expressions(central)):
         return False
-    # The chart also gives the terms of its labels to kube-ovn-monitor. Any other terms are the user's own affinity,
-    # which applies only if the values have a list and no labels.
     monitor = view.workload(MONITOR)
     if monitor is None or not monitor.placing:
         return True
-    monitor_terms = read_node_affinity_terms(monitor.placing) or []
-    return all(term in monitor_terms for term in terms)
+    # The chart applies masterNodesLabels to kube-ovn-monitor too. If that does not require the label, ovn-central has
+    # the user's own affinity, which applies only if the values already have a list.
+    keys = [expression["key"] for expression in _list_affinity_expressions(monitor)]
+    return view.label[0] in (*keys, *(monitor.placing.get("nodeSelector") or {}))
+
+
+def _list_affinity_expressions(workload: Workload) -> list[Mapping[str, Any]]:
+    terms = read_node_affinity_terms(workload.placing) or []
+    return [expression for term in terms for expression in term.get("matchExpressions") or []]
 
 
 def _may_require_exact_labels(version: str) -> bool:
