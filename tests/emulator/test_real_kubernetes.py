@@ -304,6 +304,7 @@ REQUESTS: dict[str, tuple[ApiRequest, ...]] = {
         apply_request("two&force=true", "2"),
         ApiRequest("DELETE", f"{MAPS}/applied", {"preconditions": {"uid": "1"}}),
         ApiRequest("DELETE", f"{MAPS}/applied", {"preconditions": "x"}),
+        ApiRequest("DELETE", f"{MAPS}/applied", {"dryRun": ["All"]}, shows="{.status}"),
         ApiRequest("DELETE", f"{MAPS}/applied", shows="{.status}{.details.kind}"),
         ApiRequest(
             "POST", f"{CORE}/secrets", named_object("s", stringData={"a": "b"}), shows="{.data}{.type}{.stringData}"

@@ -419,7 +419,10 @@ class RequestHandlers:
     def delete(self, request_target: RequestTarget, body: Any, request_options: ResponseOptions) -> Object:
         """Delete one object or all selected objects. ``body`` is a DeleteOptions object or an Eviction."""
         evicts, resource = request_target.part == "eviction", request_target.resource
-        options = {**request_options.query, **(_nested_object(body, "deleteOptions") if evicts else body or {})}
+        if evicts:
+            options = {**request_options.query, **_nested_object(body, "deleteOptions")}
+        else:  # The API server ignores the options in the query if the request has a body, even dryRun.
+            options = dict(request_options.query if body is None else body)
         _check_options("Delete", options)
         grace, orphans = options.get("gracePeriodSeconds"), options.get("orphanDependents") in (True, "true")
         delete_options: Object = {

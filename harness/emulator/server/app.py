@@ -539,7 +539,7 @@ class ApiServer(ChangeLog):
             return 201, self._requests.create(request_target, body, options)
         if request.method == "PUT":
             return 200, self._requests.replace(request_target, body, options)
-        return 200, self._requests.delete(request_target, body, options)
+        return 200, self._requests.delete(request_target, body if text else None, options)
 
     def _record(self, request: web.Request, description: str) -> None:
         by = request.headers.get("Kubectl-Command") or request.headers.get("User-Agent", "").partition("/")[0]

@@ -109,6 +109,7 @@ class LabApi(kube_api.ApiServerClient):
             "fieldSelector": options.get("field_selector", ""),
             "limit": str(options.get("limit", "")),
             "continue": options.get("_continue", ""),
+            "gracePeriodSeconds": str(options.get("grace_period_seconds", "")),
         }
         response_options = ResponseOptions.parse(
             {**selectors, "dryRun": options.get("dry_run", "")}, "", backend.FIELD_MANAGER
@@ -127,8 +128,7 @@ class LabApi(kube_api.ApiServerClient):
                 return self._requests.replace(target, rest[0], response_options)
             if verb == "create":
                 return self._requests.create(target, rest[0], response_options)
-            body = options.get("body") or {"gracePeriodSeconds": options.get("grace_period_seconds")}
-            return self._requests.delete(target, body, response_options)
+            return self._requests.delete(target, options.get("body"), response_options)
         except Refusal as refusal:
             raise backend.ApiRequestError(refusal.code, refusal.status["message"], sent=False) from None
 
