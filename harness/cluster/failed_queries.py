@@ -2,9 +2,9 @@
 
 Every query passes through the node's kubelet, whereas the servers do not need the kubelet once they have started.
 
-The API server, the kubelet and the runtimes report the errors of ``kubectl exec`` only as text, and each distribution
-has its own errors. Every failure therefore leaves a server's state unknown, unless it shows that the container has
-stopped. Raft shows whether such a server is alive, and the other predicates for these errors must not decide that.
+Kubernetes, the runtimes and the tools of OVS report their errors only as text, and each distribution has its own
+errors. Every failure therefore leaves a server's state unknown, unless :func:`is_server_stopped` recognizes it. Raft
+shows whether such a server is alive, and the other predicates for these errors must not decide that.
 """
 
 from __future__ import annotations
@@ -14,10 +14,27 @@ from collections.abc import Collection
 
 from harness.cluster.addresses import host_of
 from harness.cluster.problems import NO_LEADER, HealthProblem, Symptom
+from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Report, ServerEntry
 
 _NO_POD = "the node is NotReady or deleted, and has no running pod in which to query its servers"
 
+_NO_LISTENER_PATTERN = 'connect to "[^"]*" .(Connection refused|No such file)'
+"""Matches the error of ovn-appctl or ovsdb-client if no process listens on a server's Unix socket.
+
+The kernel refuses the connection if the server was killed, and a server that exits normally removes its socket. A busy
+or frozen server causes neither error.
+"""
+
+SERVER_STOPPED_PATTERN = (
+    f"container not found|container.*not running|CONTAINER_EXITED|no running task|{_NO_LISTENER_PATTERN}"
+)
+"""The common errors of :func:`is_server_stopped`, as a pattern for ``grep -Ei``.
+
+``stop_pattern`` in ``export/functions/queries.sh`` prints the same pattern.
+"""
+
+_NO_LISTENER = re.compile(_NO_LISTENER_PATTERN)
 _CONTAINER_STOPPED = re.compile(
     r'container not found|container\b.*\bnot running|pod does not exist|pods? "[^"]*" not found'
     r"|cannot exec into a container in a completed pod"
@@ -33,9 +50,8 @@ _ACCESS_FAILED = re.compile(
 _FORBIDDEN = re.compile(r"\bforbidden\b|denied (?:the )?request", re.IGNORECASE)
 _KUBELET_REFUSED = re.compile(r":10250: connect: connection refused")
 _DIAL_FAILED = re.compile(r"\bdial tcp|\bdialing\b|no route to host|No agent available", re.IGNORECASE)
-_KUBECTL_ERROR = re.compile(r"error: |error from server|unable to upgrade connection", re.IGNORECASE)
-_COMMAND_EXITED = re.compile(r"\bexit code (?!12[67]\b)\d+")
-"""Matches the exit code of a command that ran. The codes 126 and 127 mean that its program could not be started."""
+_TOOL_ERROR = re.compile(r"\S*appctl: |.*\bAlarm clock\b|command terminated with exit code (?!12[67]\b)")
+"""Matches an error of a command that ran in the container. The exit codes 126 and 127 mean that it could not start."""
 
 
 def find_unqueried_voters(view: ClusterView, database: Database) -> frozenset[str]:
@@ -137,10 +153,32 @@ def has_dial_failed(error: str) -> bool:
     return _DIAL_FAILED.search(error) is not None
 
 
+def has_no_listener(error: str) -> bool:
+    """Return whether ``error`` means that no process listens on a server's Unix socket."""
+    return _NO_LISTENER.search(error) is not None
+
+
+def is_server_stopped(error: str) -> bool:
+    """Return whether ``error`` proves that a server is not running, because its container or its socket is gone."""
+    return is_container_stopped(error) or has_no_listener(error)
+
+
 def is_failed_query(error: str) -> bool:
-    """Return whether ``error`` is a failure of kubectl that says nothing about the processes in the container."""
-    is_from_kubectl = is_access_failure(error) or _KUBECTL_ERROR.match(error) is not None
-    return is_from_kubectl and not is_container_stopped(error) and _COMMAND_EXITED.search(error) is None
+    """Return whether the ``error`` of a status query leaves the server's state unknown.
+
+    The state is known only if the server has stopped, or if it has replied that it has no clustered database.
+    """
+    return not (is_server_stopped(error) or has_no_cluster(error))
+
+
+def report_error(node: str, database: Database, error: str, *, has_command_run: bool | None = None) -> Report:
+    """Return the report for a status query that ended with ``error``.
+
+    ``has_command_run`` states whether the query was started on the node. By default, ``error`` must show that.
+    """
+    if has_command_run is None:
+        has_command_run = _TOOL_ERROR.match(error) is not None
+    return Report(node, database, None, error, query_failed=is_failed_query(error), has_command_run=has_command_run)
 
 
 def is_forbidden(error: str) -> bool:

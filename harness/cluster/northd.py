@@ -97,7 +97,7 @@ def find_pods_of_failed_members(view: ClusterView) -> list[Pod]:
 
 
 def _find_reachable_pods(view: ClusterView) -> list[Pod]:
-    unreachable = {report.node for report in view.reports if report.query_failed}
+    unreachable = {report.node for report in view.reports if report.has_exec_failed}
     return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node not in unreachable]
 
 

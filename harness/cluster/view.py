@@ -227,8 +227,8 @@ class Report:
     ``derived`` means that the status was inferred from the leader's report instead of being queried. A leader that is
     only known from a follower's report is also ``derived``, and its server entries have no indexes.
 
-    ``query_failed`` means that the query did not reach the server, for example because exec was refused. The server's
-    state is unknown, and ``error`` comes from Kubernetes or the network.
+    ``query_failed`` means that the server's state is unknown, because the query returned neither its status nor proof
+    that it has stopped. ``has_command_run`` then means that exec worked, and that the query failed in the container.
 
     ``file_bytes`` is the size of the server's database file, or None if it is unknown. Every write changes it, so
     comparisons ignore it. The same applies to ``free_bytes``, the available space on the disk of that file.
@@ -244,6 +244,12 @@ class Report:
     file_bytes: int | None = field(default=None, repr=False, compare=False)
     free_bytes: int | None = field(default=None, repr=False, compare=False, kw_only=True)
     has_df_failed: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    has_command_run: bool = field(default=False, repr=False, compare=False, kw_only=True)
+
+    @property
+    def has_exec_failed(self) -> bool:
+        """Whether the query did not reach the container, so that other commands in it would probably fail too."""
+        return self.query_failed and not self.has_command_run
 
 
 @dataclass(frozen=True, slots=True)

@@ -128,7 +128,7 @@ def _build_preconditions(step: Step, view: ClusterView) -> Iterator[PrintedComma
         case steps.RestartPod():
             yield from repair_healthy.print_check(view, DATABASES, (step.address, *step.following))
         case steps.StopCentral() if step.databases:  # Without databases, the plan expects a leader.
-            yield recovery_needed.print_check(view, step.databases, step.founded)
+            yield from recovery_needed.print_checks(view, step.databases, step.founded)
         case steps.FoundCluster():
             yield from servers_stopped.print_check(view, [step.node, *find_listed_nodes(view)])
         case steps.SetOldAside():

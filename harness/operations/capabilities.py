@@ -84,7 +84,7 @@ def _check_exec(executor: KubernetesExecutor, selector: str, container: str, vie
             )
             if result.ok:
                 return Check(EXEC, OK, f"exec works in {name}")
-            if result.query_failed:
+            if result.has_exec_failed:
                 errors.append(f"exec failed in {name}: {result.text}")
     return Check(EXEC, REFUSED, errors[0], "the plan runs commands in these pods", _ALLOW_EXEC) if errors else None
 

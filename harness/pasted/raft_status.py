@@ -265,6 +265,9 @@ def _join_rows(rows: list[str]) -> str:
 # Sections without a status.
 
 
+_FILTERED_OUTPUT = re.compile(r"[|]|(?<!2)>")
+
+
 def _without_status(section: CommandSection) -> Iterator[StatusResponse | StorageStatus]:
     command = without_uncertain_origin(section, parse_command(section))
     storage = any("storage-status" in word or word == "dbstatus" for word in command.words)
@@ -291,6 +294,15 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
             if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
                 yield StatusResponse(source, command.database, None, line, command.pod, command.host)
                 return
+        # The query has failed, unless a filter or a redirection has removed the status from its output.
+        if command.pod and "cluster/status" in command.words and not _FILTERED_OUTPUT.search(section.command):
+            source, error_text = _find_cause(lines) or (section.source(), "the query printed nothing")
+            yield StatusResponse(source, command.database, None, error_text, command.pod, command.host)
+
+
+def _find_cause(lines: list[tuple[InputLocation, str]]) -> tuple[InputLocation, str] | None:
+    """Return the first line of a failed query's output, skipping kubectl's note about the default container."""
+    return next(((source, line) for source, line in lines if line and not line.startswith("Default")), None)
 
 
 def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
@@ -357,7 +369,9 @@ def _named_errors(section: CommandSection) -> Iterator[StatusResponse]:
             heading = match if match["database"] or default else None
         # Skip the warning that ovn-appctl logs before its error, and kubectl's note about the default container.
         elif heading is not None and line and not is_prompt(line):
-            if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
+            error = classify_error(line)
+            # An uncategorized error may belong to another query, unless the loop queries cluster/status.
+            if error is not None and (error.kind is not ErrorKind.OTHER or "cluster/status" in section.command):
                 source = section.source(number)
                 yield StatusResponse(source, Database(heading["database"] or default), None, line, heading["name"])
             heading = None

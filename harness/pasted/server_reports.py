@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import Database, Node, Report
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.evidence import Symptom, SymptomKind
-from harness.cluster.failed_queries import is_failed_query
+from harness.cluster.failed_queries import report_error
 from harness.cluster.installation import SUPPORTED_MODE
 from harness.cluster.status_precedence import Statement, resolve_reports
 from harness.pasted.kubectl_tables import PodRow
@@ -47,14 +47,17 @@ def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Rep
     if two responses conflict and their order is unknown.
     """
     statements = [
-        Statement(
-            Report(node, answer.database, answer.status, answer.error, query_failed=is_failed_query(answer.error)),
-            answer.source.moment,
-        )
+        Statement(_to_report(node, answer), answer.source.moment)
         for answer in answers
         if (node := place.resolve(answer))
     ]
     return resolve_reports(statements, lambda host: place.by_address.get(host, host))
+
+
+def _to_report(node: str, response: StatusResponse) -> Report:
+    if response.status is None:
+        return report_error(node, response.database, response.error)
+    return Report(node, response.database, response.status, response.error)
 
 
 def superseded_errors(

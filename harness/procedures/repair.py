@@ -563,8 +563,9 @@ def _find_unqueried_servers(view: ClusterView, node: Node) -> list[Report]:
 
 def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
     if unqueried := _find_unqueried_servers(view, node):
-        seen = f"exec failed on {node.name}, but the leader still hears from this member: {unqueried[0].error}"
-        why = "the repair would kick a member that may be healthy, and could not restart its pod"
+        failure = "the status query failed" if unqueried[0].has_command_run else "exec failed"
+        seen = f"{failure} on {node.name}, but the leader still hears from this member: {unqueried[0].error}"
+        why = "the repair would kick a member that may be healthy"
         return [Check("NODE", REFUSED, seen, why, *advise_on_failed_exec(view, unqueried), hosts=(node.address,))]
     if not lookup.has_node_object(view, node) or not node.ready:
         seen, why = f"node {node.name} is not Ready", "only a running node can be repaired"

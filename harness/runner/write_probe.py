@@ -23,6 +23,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.cluster.client_history import Client, History, Write
+from harness.cluster.failed_queries import has_no_listener
 from harness.errors import OvnswapError
 from harness.executor import Capability, LabExecutor, Reply
 from harness.procedures.steps.command_lines import run_on_leader
@@ -67,9 +68,8 @@ _TIMED_TRANSACTIONS = (
 _COMMAND_NOT_FOUND = 127
 _CLIENT_TIMED_OUT = 142
 """The exit code of ovsdb-client after its own timeout, which ends it with SIGALRM."""
-_CLIENT_ERROR = re.compile(r'(?m)^ovsdb-client: |"error"')
-_SERVER_STOPPED = re.compile(r"(?m)^ovsdb-client: .*(?:failed to connect|End of file|Connection reset|Broken pipe)")
-"""Matches the errors of ovsdb-client if the server in its pod is not running, or exits during the transaction."""
+_SERVER_ERROR = '"error"'
+"""The key with which a server rejects a transaction. Other errors of ovsdb-client do not show that a write failed."""
 
 PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
@@ -363,9 +363,9 @@ class WriteProbe(ExecutorWrapper):
         self._has_written, started = True, self.now()
         reply = self._run(pod, ("sh", "-c", _TIMED_TRANSACTIONS, "transact", *arguments), _EXEC_TIMEOUT)
         self._stopped_pods[database].discard(pod)
-        if _SERVER_STOPPED.search(reply.text):
+        if has_no_listener(reply.text):
             self._stopped_pods[database].add(pod)
-        elif reply.code == _CLIENT_TIMED_OUT or _CLIENT_ERROR.search(reply.text):
+        elif reply.code == _CLIENT_TIMED_OUT or _SERVER_ERROR in reply.text:
             self._client_failures[database] += 1
         if (output := self._read_output(pod, reply)) is None:
             return None
@@ -384,14 +384,16 @@ class WriteProbe(ExecutorWrapper):
         # Every container runtime reports this error from Go's os/exec.
         if reply.code == _COMMAND_NOT_FOUND or "executable file not found" in reply.text:
             self._failure = f"pod {pod} has no ovsdb-client or no sh"
-        return reply.text if reply.ok and '"error"' not in reply.text else None
+        return reply.text if reply.ok and _SERVER_ERROR not in reply.text else None
 
 
 def _may_run_member(view: ClusterView, database: Database, pod: Pod) -> bool:
-    """Check whether ``pod`` may run a member of ``database``. After a failed query, only its readiness shows that."""
+    """Check whether ``pod`` may run a member of ``database``. After a failed exec, only its readiness shows that."""
     report = view.report(database, pod.node or "")
-    if report is None or report.query_failed:
+    if report is None or report.has_exec_failed:
         return pod.ready
+    if report.query_failed:
+        return True  # The container is running, and its readiness probe may fail for the same reason as the query.
     return report.status is not None and report.status.is_member
 
 

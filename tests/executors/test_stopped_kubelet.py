@@ -89,7 +89,7 @@ def test_exec_error_keeps_cause_after_long_url(cause, may_have_run):
     message = f'Internal error occurred: error sending request: Post "{url}": dial tcp 192.0.2.7:10250: {cause}'
     result = parse_result(b"", b"", json.dumps({"status": "Failure", "message": message}).encode())
     assert result.error.endswith(cause)
-    assert result.query_failed
+    assert result.has_exec_failed
     assert result.is_outcome_unknown is may_have_run
 
 

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
 from importlib import resources
 from pathlib import Path
 
 import pytest
 
+from harness.cluster import Database
 from harness.export.script import required_functions
+from harness.procedures.rules.recovery_needed import has_known_states
+from harness.procedures.steps.command_lines import skip_backup_if_down
+from tests.support.status_errors import STOPPED, UNKNOWN
+from tests.support.views import A, healthy
 
 POD = "one|node1|10.0.0.1|Running|True|2026-01-01||"
 LIST_PODS = f"*'get pod'*) echo '{POD}' ;;"
@@ -38,6 +44,35 @@ def test_stopping_ovn_central_fails_if_exec_is_forbidden(tmp_path):
     kubectl += "*scale*) touch scaled; exit 1 ;;"
     assert call(tmp_path, "stop_central nb sb", kubectl).returncode == 1
     assert not (tmp_path / "scaled").exists()
+
+
+def fail_exec(output: str) -> str:
+    return f"*exec*) printf %s {shlex.quote(output and output + '\n')} >&2; exit 1 ;;"
+
+
+@pytest.mark.parametrize("name", STOPPED | UNKNOWN)
+def test_script_treats_server_as_stopped_only_if_error_proves_it(tmp_path, name):
+    kubectl = f"{LIST_PODS}\n*'get node'*) echo 'node1 Ready' ;;\n{fail_exec((STOPPED | UNKNOWN)[name])}"
+    for line in ("is_down nb node1", "require_no_leader nb sb"):
+        assert call(tmp_path, line, kubectl).returncode == (0 if name in STOPPED else 1), line
+
+
+@pytest.mark.parametrize(
+    ("state", "output"),
+    [("NotReady", UNKNOWN["no-kubelet"]), ("Ready", "unknown cluster"), ("Ready", "Role: candidate")],
+)
+def test_script_recovers_if_node_is_down_or_its_server_is_not_leader(tmp_path, state, output):
+    kubectl = f"{LIST_PODS}\n*'get node'*) echo 'node1 {state}' ;;\n{fail_exec(output)}"
+    assert call(tmp_path, "require_no_leader nb sb", kubectl).returncode == 0
+
+
+@pytest.mark.parametrize("name", STOPPED | UNKNOWN)
+def test_printed_commands_treat_server_as_stopped_only_if_error_proves_it(tmp_path, name):
+    view = healthy(3).view()
+    pods = f"*'get pod'*) echo 'one 0/1 Running 0 1d 10.0.0.1 {A} <none>' ;;"
+    kubectl = f'case "$*" in\n{pods}\n{fail_exec((STOPPED | UNKNOWN)[name])}\nesac'
+    for line in (skip_backup_if_down(view, "one", Database.NB, "false"), has_known_states(view, [Database.NB])):
+        assert run(tmp_path, line, kubectl=kubectl).returncode == (0 if name in STOPPED else 1), line
 
 
 def test_storage_check_fails_if_pods_cannot_be_listed(tmp_path):

@@ -17,8 +17,11 @@ from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.diagnosis.conditions import access
+from harness.procedures.steps import Backup, StopCentral
+from harness.procedures.steps.base import set_origin
 from tests.support.operations.backend_adapter import finished_job, lab  # noqa: F401
 from tests.support.operations.operators import Operators
+from tests.support.status_errors import STOPPED, UNKNOWN
 from tests.support.views import A, B, C, healthy
 
 pytestmark = pytest.mark.slow
@@ -116,7 +119,7 @@ def test_state_is_not_unknown_if_exec_fails_only_on_nodes_that_are_not_ready_or_
 @pytest.mark.parametrize(
     "result",
     [
-        ExecResult(ExecOutcome.NONZERO, 1, b"", b"cannot connect to the control socket", "exit code 1"),
+        ExecResult(ExecOutcome.NONZERO, 1, b"", STOPPED["killed"].encode(), "exit code 1"),
         ExecResult(ExecOutcome.NOT_STARTED, None, b"", b"", "container not found", container_stopped=True),
     ],
 )
@@ -138,3 +141,28 @@ def test_resume_waits_until_exec_works_again(
         "resume", "--yes", "--no-write-probe"
     )
     assert result.exit_code == ExitCode.OK, result.output
+
+
+SOCKET_DENIED = ExecResult(ExecOutcome.NONZERO, 1, b"", UNKNOWN["denied"].encode(), "exit code 1")
+
+
+@pytest.mark.parametrize("nodes", [(A, B), (A, B, C), (C,)])
+def test_denied_socket_is_unknown_state_that_blocks_changes(block_exec: Blocker, nodes: tuple[str, ...]) -> None:
+    operators = block_exec(*nodes, result=SOCKET_DENIED)
+    (finding,) = findings(operators)
+    assert (finding["id"], finding["todo"]) == ("exec-failed", access.SOCKET_ADVICE)
+    assert finding["why"] == UNKNOWN["denied"].splitlines()[-1]
+    for command in (("repair", nodes[0]), ("remove", B)):
+        assert operators.type("plan", *command).exit_code == ExitCode.REFUSED
+
+
+@pytest.mark.parametrize(("name", "is_stopped"), [("killed", True), ("denied", False), ("timeout", False)])
+def test_recovery_steps_proceed_only_if_servers_are_known_to_be_stopped(name: str, is_stopped: bool) -> None:
+    view = healthy(3).view()
+    result = ExecResult(ExecOutcome.NONZERO, 1, b"", (STOPPED | UNKNOWN)[name].encode(), "exit code 1")
+    reports = (ovsdb_commands.to_report(report.node, report.database, result) for report in view.reports)
+    view = replace(view, reports=tuple(reports))
+    assert (StopCentral(("nb",), ()).blocked(view) is None) is is_stopped
+    backup = Backup(DATABASES[0], A)
+    set_origin(backup, None)  # Only the backups of ovnswap's own recovery are skipped.
+    assert backup.satisfied(view) is is_stopped

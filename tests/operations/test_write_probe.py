@@ -148,7 +148,7 @@ def test_probe_counts_failed_attempts_only_after_timeout_or_if_all_members_fail(
 
 
 EXEC_TIMEOUT, EXEC_ERROR = (8.0, Reply(1, "timed out after 8 s")), (0.5, Reply(1, "connection refused"))
-CLIENT_TIMEOUT, CLIENT_ERROR = (5.0, Reply(142, "1000.0")), (0.5, Reply(1, "1000.0\novsdb-client: failed to connect"))
+CLIENT_TIMEOUT, CLIENT_ERROR = (5.0, Reply(142, "1000.0")), (0.5, Reply(0, '1000.0\n[{"error":"cluster error"}]'))
 
 
 @pytest.mark.parametrize(

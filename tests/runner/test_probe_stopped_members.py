@@ -17,6 +17,7 @@ from harness.runner.write_probe import WriteProbe
 
 SOCKET = '"unix:/var/run/ovn/ovnsb_db.sock"'
 STOPPED = (0.5, Reply(1, f"50.0\novsdb-client: failed to connect to {SOCKET} (Connection refused)"))
+DENIED = (0.5, Reply(1, f"50.0\novsdb-client: failed to connect to {SOCKET} (Permission denied)"))
 EXITS = (0.5, Reply(1, "50.0\novsdb-client: transaction failed (End of file)"))
 NO_EXEC = (8.0, Reply(1, "timed out after 8 s"))
 NO_COMMIT = (5.0, Reply(142, "50.0"))
@@ -85,3 +86,10 @@ def test_outage_is_stall_for_its_whole_duration(results: Sequence[tuple[float, R
 def test_stopped_majority_is_stall_although_remaining_exec_times_out() -> None:
     stall, _ = measure([STOPPED, STOPPED, NO_EXEC])
     assert stall > 4 * STOPPED[0]
+
+
+@pytest.mark.parametrize("result", [DENIED, EXITS], ids=["socket-denied", "connection-closed"])
+def test_client_error_that_proves_no_stop_is_unmeasured(result: tuple[float, Reply]) -> None:
+    stall, unmeasured = measure([result] * 3)
+    assert stall < 2
+    assert unmeasured > 0

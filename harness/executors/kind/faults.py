@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Callable
 
 from harness.cluster import DATABASES, Database, Report, raft_status
+from harness.cluster.failed_queries import is_failed_query
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind, kinds_with
 from harness.errors import BadInput, OvnswapError
 
@@ -217,6 +218,11 @@ def _query_server(node: str, database: Database) -> Report:
     try:
         return Report(node, database, raft_status.parse(process.stdout))
     except raft_status.StatusError:
+        # The script also tries the ovsdb-server of ovs-ovn, whose container may lack the socket of a running server.
+        errors = [line for line in process.stderr.splitlines() if "|unixctl|WARN|" not in line]
+        unknown = [line for line in (*errors, *process.stdout.splitlines()) if is_failed_query(line)]
+        if unknown and not raft_status.has_no_cluster(process.stderr):
+            return Report(node, database, None, unknown[0], query_failed=True)
         return Report(node, database, None, process.stderr.strip() or "the server is not running")
 
 

@@ -30,6 +30,7 @@ from harness.cluster.client_port_probes import (
     add_missing_probes,
     parse_probe,
 )
+from harness.cluster.failed_queries import report_error
 from harness.cluster.file_checks import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
 from harness.cluster.names import COPY_DIRECTORY
 from harness.cluster.sizes import extend_timeout
@@ -63,6 +64,8 @@ BACKUP_TIMEOUT = 600.0
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of ovn-appctl after a timeout: 128 + SIGALRM."""
+
+_SOCKET_WARNING = "|unixctl|WARN|failed to connect to "
 
 # Third-party images may lack ovn-appctl. ovs-appctl is the same program.
 _APPCTL_SCRIPT = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127; exec "$p" "$@"'
@@ -210,8 +213,10 @@ def start_status_query(
 
 def to_report(node: str, database: Database, result: ExecResult) -> Report:
     """Convert the result of a status query to a report that holds the server's parsed status or an error message."""
+    if result.code is None:  # The output of an interrupted command proves nothing, so only Kubernetes can show a stop.
+        return Report(node, database, None, result.error, query_failed=result.has_exec_failed)
     if not result.ok:
-        return Report(node, database, None, strip_tool_output(result.text), query_failed=result.query_failed)
+        return report_error(node, database, _describe_failure(result), has_command_run=not result.has_exec_failed)
     output, _, size = result.stdout_text.partition("\nsize: ")
     file_bytes = int(size) if size.strip().isdecimal() else None
     output, free_label, free_kib = output.partition("\nfree: ")
@@ -221,8 +226,16 @@ def to_report(node: str, database: Database, result: ExecResult) -> Report:
     try:
         status = replace(raft_status.parse(text), storage=" ".join(storage.split()) or None)
     except raft_status.StatusError as error:
-        return Report(node, database, None, str(error))
+        return Report(node, database, None, str(error), query_failed=True, has_command_run=True)
     return Report(node, database, status, file_bytes=file_bytes, free_bytes=free_bytes, has_df_failed=has_df_failed)
+
+
+def _describe_failure(result: ExecResult) -> str:
+    """Return the error of a status query that has exited, without the log lines that ovn-appctl prints before it."""
+    if result.code == TIMEOUT_EXIT_CODE:
+        return f"ovn-appctl: timed out after {APPCTL_TIMEOUT} s"
+    lines = strip_tool_output(result.stderr.decode(errors="replace")).splitlines()
+    return "\n".join(line for line in lines if _SOCKET_WARNING not in line) or result.error
 
 
 def to_reply(result: ExecResult) -> Reply:

@@ -104,8 +104,8 @@ class ExecResult:
     container_stopped: bool = False
 
     @property
-    def query_failed(self) -> bool:
-        """Whether the exec itself failed, so that the result says nothing about the processes in the container.
+    def has_exec_failed(self) -> bool:
+        """Whether the exec itself failed, although the container may be running.
 
         That is the case if exec was refused, could not be opened, was interrupted, or the program is missing.
         """

@@ -182,19 +182,11 @@ def _find_nearby_report(server: Server, current: _Round, rounds: Sequence[_Round
 
 def _to_reports(responses: Mapping[Server, Response]) -> dict[Server, Report]:
     """Return the report of each server that has sent its status, or that is certainly not running."""
-    return {
-        server: ovsdb_commands.to_report(server.node, server.database, result)
-        for server, (result, _) in responses.items()
-        if result.ok or _is_server_stopped(result)
+    reports = {
+        server: ovsdb_commands.to_report(server.node, server.database, response.result)
+        for server, response in responses.items()
     }
-
-
-def _is_server_stopped(result: ExecResult) -> bool:
-    """Check whether a failed query shows that the server is not running.
-
-    A blocked server causes a timeout of ovn-appctl instead, either before or after it has printed its status.
-    """
-    return not (result.query_failed or result.code == ovsdb_commands.TIMEOUT_EXIT_CODE or result.stdout)
+    return {server: report for server, report in reports.items() if not report.query_failed}
 
 
 def _find_unresponsive_nodes(

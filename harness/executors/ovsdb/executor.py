@@ -24,6 +24,7 @@ from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_stat
 from harness.cluster.backups.scripts import CONVERT, LOAD, STAGE, TIMER_OPTION, TRANSACT
 from harness.cluster.client_port_probes import ATTEMPT_TIMEOUTS, TIMED_OUT
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
+from harness.cluster.failed_queries import report_error
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
 from harness.cluster.file_checks import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
 from harness.cluster.raft_events import RaftEvent
@@ -260,7 +261,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         queries = [functools.partial(self.status, database, node) for database in DATABASES for node in pods]
         reports = tuple(self._query_workers.run_all(queries))
         if self._quorum_watcher is not None:
-            self._quorum_watcher.update(report for report in reports if not report.query_failed)
+            self._quorum_watcher.update(reports)
         return reports
 
     def watch_quorum(self) -> QuorumReader:
@@ -277,8 +278,10 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def query_server(self, database: Database, node: str) -> Report:
         machine = self.machines.require_machine(node)
         reply = self._send_control_command(machine, database, "cluster/status", database.schema)
-        if not reply.ok:
+        if not reply.ok and machine.find_running_server(database) is None:
             return Report(node, database, None, reply.text)
+        if not reply.ok:
+            return report_error(node, database, reply.text, has_command_run=True)
         file_bytes = None
         with suppress(OSError):  # A server keeps running after its file is removed.
             file_bytes = machine.database_path(database).stat().st_size
@@ -286,7 +289,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         try:
             return Report(node, database, raft_status.parse(reply.text), file_bytes=file_bytes, free_bytes=free_bytes)
         except raft_status.StatusError as error:
-            return Report(node, database, None, str(error))
+            return Report(node, database, None, str(error), query_failed=True, has_command_run=True)
 
     def status_text(self, database: Database, node: str) -> Reply:
         return self._appctl(self.machines.require_machine(node), database, "cluster/status", database.schema)

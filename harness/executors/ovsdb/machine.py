@@ -159,6 +159,13 @@ class ProcessMachine(BaseMachine):
 
     # -- faults -------------------------------------------------------------------------------------------------
 
+    def find_running_server(self, database: Database) -> subprocess.Popen[bytes] | None:
+        """Return the process of the server of ``database``, or None if it is dead or paused."""
+        process = self.servers.get(database)
+        if process is None or process.poll() is not None or process.pid in self.paused_pids:
+            return None
+        return process
+
     def _running_servers(self) -> list[tuple[Database, int]]:
         """Return the database and process ID of each running server."""
         return [(db, process.pid) for db, process in self.servers.items() if process.poll() is None]

@@ -137,6 +137,8 @@ class QuorumWatcher:
         """Record the current quorum, given the new statuses in ``reports``. Any thread may call this."""
         with self._lock:
             for report in reports:
+                if report.query_failed:
+                    continue  # The previous status stays valid for as long as its process runs.
                 if (process := self._find_running_process(report.node, report.database)) is not None:
                     self._reports[report.node, report.database] = process, report
             for database in DATABASES:
@@ -152,8 +154,4 @@ class QuorumWatcher:
             return self._log.open_reader(self._now())
 
     def _find_running_process(self, node: str, database: Database) -> subprocess.Popen[bytes] | None:
-        machine = self._machines.hosts[node]
-        process = machine.servers.get(database)
-        if process is None or process.poll() is not None or process.pid in machine.paused_pids:
-            return None
-        return process
+        return self._machines.hosts[node].find_running_server(database)

@@ -33,8 +33,7 @@ is_down() (
   [ -n "$pod" ] || exit 0
   db=OVN_Northbound
   [ "$1" = nb ] || db=OVN_Southbound
-  down='container not found|container.*not running|CONTAINER_EXITED'
-  down="$down"'|no running task|cannot connect to "'
+  down=$(stop_pattern)
   k exec "$pod" -c ovn-central -- ovn-appctl \
     -t "/var/run/ovn/ovn$1_db.ctl" cluster/status "$db" 2>&1 | grep -Eiq "$down"
 )

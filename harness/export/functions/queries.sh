@@ -58,3 +58,10 @@ ask() (
         -t "/var/run/ovn/ovn$1_db.ctl" "${2:-cluster/status}" "$db" 2>&1
     done
 )
+
+# stop_pattern: print a pattern for grep -Ei. It matches the errors of a query
+# that prove that a server has stopped. After any other error, it may be running.
+stop_pattern() {
+  printf '%s' 'container not found|container.*not running|CONTAINER_EXITED|' \
+    'no running task|connect to "[^"]*" .(Connection refused|No such file)'
+}

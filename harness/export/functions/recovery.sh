@@ -1,15 +1,16 @@
 # Stop ovn-central for a recovery, and reset its clients afterwards.
 
-# failed_execs REPLIES: print kubectl's errors for Ready nodes, unless they show
-# that the container has stopped. The server on such a node may be running.
-failed_execs() (
-  echo "$1" | grep -Eq '^(Error from server|error: )' || exit 0
+# unknown_states REPLIES: print the output of each query on a Ready node that
+# shows neither a server's role, nor that it has stopped or has no cluster.
+unknown_states() (
+  known="Role: |unknown cluster|is not a valid command|$(stop_pattern)"
+  program='$1 == "@" { printf "%s%s:", end, $3; end = "\n"; next }
+    { printf " %s", $0 }
+    END { printf "%s", end }'
+  unknown=$(echo "$1" | awk "$program" | grep -Eiv "$known")
+  [ -n "$unknown" ] || exit 0
   live=$(live_nodes) || query_failed "$live"
-  stopped='container not found|container.*not running|CONTAINER_EXITED'
-  echo "$1" | awk -v live="$live" '
-    $1 == "@" { is_ready = index(live, " " $3 " "); next }
-    is_ready && /^(Error from server|error: )/' |
-    grep -Eiv "$stopped|no running task"
+  echo "$unknown" | awk -F: -v live="$live" 'index(live, " " $1 " ")'
 )
 
 # stop_central nb|sb... [-- CLUSTER...]: scale ovn-central to zero. Refuse if

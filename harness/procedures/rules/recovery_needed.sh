@@ -10,7 +10,7 @@ require_no_leader() (
     replies=$(ask "$db")
     errors='^(error: kubectl|Unable to connect|The connection)'
     unknown=$(echo "$replies" | grep -E "$errors|Forbidden|Unauthorized")
-    [ -n "$unknown" ] || unknown=$(failed_execs "$replies")
+    [ -n "$unknown" ] || unknown=$(unknown_states "$replies")
     [ -z "$unknown" ] || fail "failed to check for a leader of $db: $unknown"
     # An interactive bash cannot parse a multi-line string inside "$(...)".
     program='/^Cluster ID:/ { cluster = substr($4, 2, 36) }

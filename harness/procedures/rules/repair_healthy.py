@@ -57,9 +57,9 @@ def before_kick(step: _KickStep, view: ClusterView) -> Problem | None:
     report = view.report(step.database, step.node)
     if report is not None and report.query_failed and is_unqueried_voter(view, report):
         return Problem(
-            f"exec failed on {step.node}, but its {step.database} server still votes: {report.error}",
+            f"the status query failed on {step.node}, but its {step.database} server still votes: {report.error}",
             why="the kick would remove a member that may be healthy",
-            todo=f"restore access to the kubelet on {step.node}",
+            todo=f"restore access to the {'kubelet' if report.has_exec_failed else 'control socket'} on {step.node}",
         )
     # Stale IDs on other hosts must not block this removal.
     ignored = (*health.duplicate_hosts(view, step.database), *step.down)

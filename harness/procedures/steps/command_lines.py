@@ -27,6 +27,7 @@ from harness.cluster import (
     saved_fields,
 )
 from harness.cluster.backups.scripts import PRINT_BACKUP, as_one_line
+from harness.cluster.failed_queries import SERVER_STOPPED_PATTERN
 from harness.cluster.names import get_chart_container
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.procedures.steps.kubectl_ko import leader_label
@@ -37,12 +38,6 @@ CONDITION_PREFIX = "until "
 
 LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
-
-_SERVER_DOWN = 'container not found|container.*not running|CONTAINER_EXITED|no running task|cannot connect to "'
-"""Matches the errors of a status query if the container or its server is not running, but not if access failed.
-
-``is_down`` in ``export/functions/backup.sh`` uses the same pattern.
-"""
 
 _ADDRESSES = '.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value'
 _READY = '.status.conditions[?(@.type=="Ready")].status'
@@ -275,7 +270,7 @@ def with_private_files(command: str) -> str:
 
 def skip_backup_if_down(view: ClusterView, pod: str, database: Database, backup: str) -> str:
     """Return a command that runs the command ``backup``, unless the server in ``pod`` is known to be down."""
-    is_down = f"{query_status(view, pod, database)} 2>&1 | grep -Eiq '{_SERVER_DOWN}'"
+    is_down = f"{query_status(view, pod, database)} 2>&1 | grep -Eiq '{SERVER_STOPPED_PATTERN}'"
     return f"if {is_down}; then echo 'skipped the backup, because the server is down'; else {backup}; fi"
 
 

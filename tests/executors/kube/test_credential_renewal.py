@@ -142,7 +142,7 @@ def test_failed_renewal_is_reported_without_credential(setup: Setup, changed: bo
     with pytest.raises(error, match="exit code 7") as raised:
         setup.read_pod(client)
     result = setup.run_exec(client)
-    assert (result.query_failed, result.is_outcome_unknown) == (True, False)
+    assert (result.has_exec_failed, result.is_outcome_unknown) == (True, False)
     setup.check_no_secret(f"{raised.value} {result}")
 
 

@@ -134,7 +134,7 @@ def test_exec_counts_as_not_started_only_if_handshake_fails_with_client_error(
 
 
 @pytest.mark.parametrize(
-    ("code", "message", "query_failed"),
+    ("code", "message", "has_exec_failed"),
     [
         (403, "admission webhook denied the request", True),
         (400, "Upgrade request required", True),
@@ -148,20 +148,20 @@ def test_exec_counts_as_not_started_only_if_handshake_fails_with_client_error(
     ],
 )
 def test_rejected_exec_handshake_counts_as_query_failure_unless_container_has_stopped(
-    server: ApiServer, api: ApiServerClient, code: int, message: str, query_failed: bool
+    server: ApiServer, api: ApiServerClient, code: int, message: str, has_exec_failed: bool
 ) -> None:
     server.answers["GET", PATH] = status(code, message)
     result = pod_exec.run(api, CONTAINER, ["x"], 120)
-    assert result.query_failed is query_failed
+    assert result.has_exec_failed is has_exec_failed
     assert code == 302 or result.error == f"exec: {message} (HTTP {code})"
 
 
-@pytest.mark.parametrize(("code", "query_failed"), [(0, False), (1, False), (142, False), (127, True)])
+@pytest.mark.parametrize(("code", "has_exec_failed"), [(0, False), (1, False), (142, False), (127, True)])
 def test_exit_code_counts_as_query_failure_only_if_program_is_missing(
-    server: ApiServer, api: ApiServerClient, code: int, query_failed: bool
+    server: ApiServer, api: ApiServerClient, code: int, has_exec_failed: bool
 ) -> None:
     server.exec = lambda socket, _arguments: socket.end(code)
-    assert pod_exec.run(api, CONTAINER, ["x"], 120).query_failed is query_failed
+    assert pod_exec.run(api, CONTAINER, ["x"], 120).has_exec_failed is has_exec_failed
 
 
 def test_exec_is_not_started_if_connection_is_refused(tmp_path: Path) -> None:
@@ -171,7 +171,7 @@ def test_exec_is_not_started_if_connection_is_refused(tmp_path: Path) -> None:
         result = pod_exec.run(
             ApiServerClient(connect(kubeconfig(tmp_path / "config", url), "lab")), CONTAINER, ["x"], 5
         )
-    assert (result.verdict, result.query_failed) == (ExecOutcome.NOT_STARTED, True)
+    assert (result.verdict, result.has_exec_failed) == (ExecOutcome.NOT_STARTED, True)
 
 
 def test_exec_is_not_sent_after_its_deadline(server: ApiServer, api: ApiServerClient) -> None:

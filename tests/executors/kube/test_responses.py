@@ -291,9 +291,10 @@ def test_unresponsive_server_gets_short_timeout_until_it_responds(scripted, comm
         responded = scripted.view().report(NB, A).status is not None
         return responded, [round(seconds) for _, _, seconds in commands.sent[:2]]
 
-    assert [poll(TIMEOUT), poll(TIMEOUT), poll(), poll()] == [
-        *((False, [30, 30]), (False, [2, 30])),
-        *((True, [2, 30]), (True, [30, 30])),
+    # While the server is unresponsive, the first query is the one that keeps running between polls.
+    assert [poll(TIMEOUT), poll(TIMEOUT, TIMEOUT), poll(TIMEOUT), poll()] == [
+        *((False, [30, 30]), (False, [30, 2])),
+        *((True, [30, 2]), (True, [30, 30])),
     ]
     assert scripted.timing.election == scripted.view().report(NB, A).status.election_timer / 1000 + 4
     scripted.pause(CENTRAL)
@@ -446,6 +447,42 @@ def test_changes_are_not_applied_inside_dry_run_but_are_afterwards(lab, real):
     assert (lab.view().workload(CENTRAL).replicas, real.api.has_sent_change) == (3, False)
     real.scale(CENTRAL, 4)
     assert (lab.view().workload(CENTRAL).replicas, real.api.has_sent_change) == (4, True)
+
+
+def test_deletions_are_not_applied_inside_dry_run_but_are_afterwards(lab, real):
+    pod = lab.view().central_pod(A)
+    with real.dry_run():
+        real.delete_node(D)
+        real.delete_pod(pod.name)
+    assert (lab.view().node(D).name, lab.view().central_pod(A), real.api.has_sent_change) == (D, pod, False)
+    real.delete_node(D)
+    assert lab.view().node(D) is None
+
+
+@pytest.mark.parametrize(("body", "is_deleted"), [(None, False), ({}, True), ({"dryRun": ["All"]}, False)])
+def test_lab_ignores_dry_run_in_query_if_deletion_has_body(lab, real, body, is_deleted):
+    real.api.request("core", "delete_node", D, dry_run="All", body=body)
+    assert (lab.view().node(D) is None) is is_deleted
+
+
+def test_ovs_version_is_queried_again_after_failure(lab, scripted, commands):
+    version = scripted.versions.ovs
+    del scripted.versions
+    commands.answers = [TIMEOUT]
+    assert (scripted.view().versions.ovs, scripted.view().versions.ovs) == ("", "")
+    lab.sleep(60)
+    assert scripted.view().versions.ovs == version != ""
+
+
+def test_northd_probe_interval_is_queried_again_after_failure(lab, scripted, commands):
+    view = scripted.view()
+    view = replace(view, reports=tuple(replace(report, file_bytes=500 << 20) for report in view.reports))
+    commands.answers = [TIMEOUT, printed('"7000"'), printed('"9000"')]
+    intervals = []
+    for seconds in (0, 2, 60, 60):
+        lab.sleep(seconds)
+        intervals.append(scripted._add_northd_probe(view).northd_probe_ms)
+    assert intervals == [None, None, 7000, 7000]
 
 
 def test_patch_is_skipped_if_object_already_has_desired_state(real):

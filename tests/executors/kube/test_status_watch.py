@@ -20,6 +20,7 @@ from harness.invariants.procedure.quorum import WorstMargin
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
 from tests.support.operations.backend_adapter import LabJob, finished_job, lab, real  # noqa: F401
+from tests.support.status_errors import UNKNOWN
 from tests.support.views import A, B, C
 
 NB = Database.NB
@@ -119,7 +120,8 @@ def test_poll_waits_for_busy_servers_if_node_runs_commands(lab, real, monkeypatc
 @pytest.mark.parametrize("node", [A, B])
 def test_server_that_is_busy_beyond_query_timeout_does_not_cost_quorum(lab, session, monkeypatch, node):
     delay_status_queries(lab, monkeypatch, node, 25.0)
-    assert not any(report.query_failed for report in session.view().reports)
+    failed = [report for report in session.view().reports if report.query_failed]
+    assert [(report.node, report.has_exec_failed) for report in failed] == [(node, False)] * 2
     session.sleep(25)
     assert session.lowest_tolerance == {"nb": 0, "sb": 0}
     assert get_margin(session).meter.margins == dict.fromkeys(DATABASES, 1)
@@ -222,3 +224,47 @@ def test_responses_in_different_rounds_count_only_if_they_are_close(real, sessio
         real.sleep(POLL_INTERVAL)
         session.view()
     assert any(recorder.unobserved_periods(real.now()).values()) != is_observed
+
+
+def test_denied_control_sockets_are_not_quorum_loss(lab, session, monkeypatch):
+    denied = ExecResult(ExecOutcome.NONZERO, 1, b"", UNKNOWN["denied"].encode(), "exit code 1")
+
+    def start_job(api, place, *rest, **options):
+        is_denied = lab.kube.pods[place.pod].node in (A, B)
+        return finished_job(denied) if is_denied else LabJob(api, place, *rest, **options)
+
+    monkeypatch.setattr(ovsdb_commands, "ExecJob", start_job)
+    session.sleep(20)
+    assert session.lowest_tolerance == {"nb": 1, "sb": 1}
+    assert get_margin(session).meter.seconds_without_quorum == 0
+
+
+def list_responding_nodes(view):
+    return {report.node for report in view.reports if report.status is not None and not report.derived}
+
+
+@pytest.mark.parametrize(("nodes", "latency"), [((B,), 3.0), ((B,), 25.0), ((A, B, C), 4.0)])
+def test_slow_node_is_used_again_after_timeout(lab, real, nodes, latency):
+    real.api.takes = dict.fromkeys(nodes, math.inf)
+    assert list_responding_nodes(real.view()).isdisjoint(nodes)
+    real.api.takes = dict.fromkeys(nodes, latency)
+    real.wait(lambda: list_responding_nodes(real.view()) == {A, B, C}, 2 * latency + 10, "all statuses")
+    assert list_responding_nodes(real.view()) == {A, B, C}
+
+
+def test_hung_kubelet_delays_only_first_poll(lab, real):
+    real.api.takes[B] = math.inf
+    real.view()
+    for _ in range(20):  # These polls outlast two full timeouts.
+        assert time_poll(lab, real)[1] <= 3
+        real.sleep(POLL_INTERVAL)
+
+
+def test_status_from_earlier_poll_is_not_returned_after_server_has_stopped(lab, real):
+    real.api.takes[B] = math.inf
+    real.view()
+    real.api.takes[B] = 10.0
+    real.view()
+    assert lab.inject(Fault(FaultKind.NODE_DOWN, (B,)))
+    lab.sleep(10)
+    assert B not in list_responding_nodes(real.view())

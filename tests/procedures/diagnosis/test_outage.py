@@ -113,8 +113,14 @@ def test_full_disk_takes_precedence_over_damage(error: str) -> None:
 @pytest.mark.parametrize(
     "response",
     [
-        '2027-01-02T03:04:05Z|00001|unixctl|WARN|failed to connect to {0}\novn-appctl: cannot connect to "{0}" (none)',
-        'Defaulted container "ovn-central" out of: ovn-central, init\novn-appctl: cannot connect to "{0}" (refused)',
+        (
+            "2027-01-02T03:04:05Z|00001|unixctl|WARN|failed to connect to {0}\n"
+            'ovn-appctl: cannot connect to "{0}" (No such file or directory)'
+        ),
+        (
+            'Defaulted container "ovn-central" out of: ovn-central, init\n'
+            'ovn-appctl: cannot connect to "{0}" (Connection refused)'
+        ),
         'error: unable to upgrade connection: container not found ("ovn-central")',
         "error: Internal error occurred: failed to exec in container: failed to load task: no running task found",
     ],
@@ -306,8 +312,10 @@ def test_recovery_advises_waiting_if_members_rejoin_with_their_old_ids() -> None
         'Error from server (Forbidden): pods "x" is forbidden: User "u" cannot create resource "pods/exec"',
         "error: You must be logged in to the server (Unauthorized)",
         "Unable to connect to the server: dial tcp 192.0.2.1:6443: i/o timeout",
+        'ovn-appctl: cannot connect to "/var/run/ovn/ovnnb_db.ctl" (Permission denied)',
+        "ovn-appctl: /var/run/ovn/ovnnb_db.ctl: transaction error (End of file)",
     ],
-    ids=["forbidden", "logged out", "no API server"],
+    ids=["forbidden", "logged out", "no API server", "socket denied", "connection closed"],
 )
 def test_pasted_access_failure_is_not_reported_as_outage(error: str) -> None:
     text = pod_table("Running").replace("0/1", "1/1")

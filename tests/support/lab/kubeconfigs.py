@@ -161,7 +161,7 @@ class Setup:
             return f"fails with exit code {error.exit_code:d}"
         result = self.run_exec(client)
         self.check_no_secret(repr((result, client.connection)))
-        if result.query_failed:
+        if result.has_exec_failed:
             return "reports `exec-failed`"
         assert result.stdout == b"ok\n"
         return self._identity()

@@ -35,9 +35,15 @@ ACCESS_ADVICE = (
 )
 """The advice for a failure that does not point to a particular node."""
 
+SOCKET_ADVICE = (
+    "after a timeout, check the status again in a minute, because the server may be busy. Otherwise, check that the "
+    "container's user can open the control socket in /var/run/ovn. To repeat the query, run"
+)
+"""The advice for a query that failed inside the container."""
+
 
 def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check | None:
-    """Return a finding if ``kubectl exec`` failed for a server and the leader of its database was not reached either.
+    """Return a finding if the query of a server failed and the leader of its database was not reached either.
 
     The servers that could not be queried may then have quorum, so no other diagnosis and no plan is valid. Return None
     otherwise. Failures on ``lost_nodes`` are ignored. These are the names or addresses of nodes that the operator has
@@ -53,7 +59,7 @@ def unknown_state(view: ClusterView, lost_nodes: Collection[str] = ()) -> Check 
 
 @condition(EXEC_FAILED, suppressed_ids=("ALIVE", "PODS"))
 def detect_exec_failure(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report each node where exec failed although the leader still receives messages from its servers.
+    """Report each node where a query failed although the leader still receives messages from its servers.
 
     If the leader receives no messages either, the member is down, and other conditions report it. :func:`unknown_state`
     covers the case without a leader, and the condition ``node-silent`` covers a NotReady node.
@@ -78,7 +84,8 @@ def is_heard_by_leader(view: ClusterView, report: Report) -> bool:
 def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
     nodes = ", ".join(dict.fromkeys(report.node for report in failed))
     databases = " and ".join(dict.fromkeys(report.database.value for report in failed))
-    seen = f"the state of {databases} on {nodes} is unknown because exec failed"
+    cause = "exec failed" if all(report.has_exec_failed for report in failed) else "the status query failed"
+    seen = f"the state of {databases} on {nodes} is unknown because {cause}"
     if all(is_unqueried_voter(view, report) for report in failed):
         seen += "; the other members still hear from these servers"
     todo, commands = advise_on_failed_exec(view, failed)
@@ -89,6 +96,8 @@ def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
 def advise_on_failed_exec(view: ClusterView, failed: Sequence[Report]) -> tuple[str, tuple[str, ...]]:
     """Return the suggested fix for the ``failed`` queries, and its commands, which concern the first node."""
     error = failed[0].error
+    if failed[0].query_failed and failed[0].has_command_run:
+        return SOCKET_ADVICE, (advice_commands.query_status(view, failed[0].database, failed[0].node),)
     # A member whose Node was deleted is named by its address.
     node = view.node(failed[0].node) or Node(failed[0].node, failed[0].node, ready=False)
     if not _points_to_node(view, node, error):
@@ -117,7 +126,7 @@ def _points_to_node(view: ClusterView, node: Node, error: str) -> bool:
     if is_access_failure(error) or is_forbidden(error):
         return False
     # RBAC and a proxy that blocks WebSocket affect every node alike.
-    works_elsewhere = any(not report.query_failed and report.node != node.name for report in view.reports)
+    works_elsewhere = any(not report.has_exec_failed and report.node != node.name for report in view.reports)
     return works_elsewhere or not node.ready or has_dial_failed(error) or is_kubelet_stopped(error)
 
 
