@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property
+from itertools import product
 from pathlib import Path
 
 from harness.cluster import (
@@ -48,7 +49,7 @@ from harness.executors.kube import discovery, lease, list_cache, logs, ovsdb_com
 from harness.executors.kube.api import ApiServerClient, RemoteObjects, connect
 from harness.executors.kube.file_checks import FileVerifier
 from harness.executors.kube.node_directory import NodeDirectories
-from harness.executors.kube.pod_exec import ContainerRef
+from harness.executors.kube.pod_exec import ContainerRef, ExecJob
 from harness.executors.kube.status_watch import Server, StatusWatch
 
 POLL_INTERVAL = 2.0
@@ -58,8 +59,11 @@ UNRESPONSIVE_TIMEOUT = 2.0
 """The base timeout for querying a server that did not respond to the previous status query, in seconds.
 
 Twice the response time of the other servers is added. The timeout is short because the server's node may be dropping
-all packets, which would delay every status check.
+all packets, which would delay every status check. A second query with the full timeout detects a slower response.
 """
+
+LOOKUP_RETRY_INTERVAL = 60.0
+"""The time after which a failed query of a setting that is read only once is repeated, in seconds."""
 
 FILE_SIZE_INTERVAL = 60.0
 """The interval at which the status queries also read the sizes of the database files, in seconds."""
@@ -105,12 +109,15 @@ class KubernetesExecutor(ClusterExecutor):
         self._addresses_by_node: dict[str, str] = {}
         self._status_watch = StatusWatch(api, self.now)
         self._unresponsive: set[tuple[str, Database]] = set()
+        self._background_queries: dict[tuple[str, Database], ExecJob] = {}
+        """A query with the full timeout for each unresponsive server. It keeps running between polls."""
         self._response_time = 0.0
         self._responded_at = 0.0
         self._last_reports: dict[tuple[str, Database], Report] = {}
         self._file_sizes: dict[tuple[str, Database], tuple[float, int]] = {}
         """The time and the result of the latest size query, by pod UID and database."""
         self._northd_probe_reply: Reply | None = None
+        self._northd_probe_queried_at = self._version_queried_at = 0.0
         self._list_cache: list_cache.LargeClusterCache | None = None
         self._restart_counters: list[RestartCounter] = []
         self._tracked_nodes: set[str] = set()
@@ -129,8 +136,21 @@ class KubernetesExecutor(ClusterExecutor):
     def versions(self) -> Versions:  # type: ignore[override]
         """The cluster's versions. They are read on first use, because the OVS version requires an exec."""
         pod = next(iter(self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).values()), None)
-        ovs = ovsdb_commands.read_ovs_version(self.api, self._container(pod)) if pod is not None else ""
+        return self._read_versions(self._container(pod) if pod is not None else None)
+
+    def _read_versions(self, container: ContainerRef | None) -> Versions:
+        ovs = ovsdb_commands.read_ovs_version(self.api, container) if container is not None else ""
+        self._version_queried_at = self.now()
         return Versions(self._kubernetes, self.installation.release, ovs)
+
+    def _retry_ovs_version(self) -> None:
+        """Query the OVS version again if it is unknown, on a node that has responded to the previous poll."""
+        if self.versions.ovs or self.now() - self._version_queried_at < LOOKUP_RETRY_INTERVAL:
+            return
+        node = next((report.node for report in self._last_reports.values() if report.status is not None), None)
+        if node is not None:
+            pod = self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).get(node)
+            self.versions = self._read_versions(self._container(pod) if pod is not None else None)
 
     # -- permissions and locking ---------------------------------------------------------------------------------------
 
@@ -215,7 +235,7 @@ class KubernetesExecutor(ClusterExecutor):
         return str(response["status"]["userInfo"]["username"]) if response is not None else ""
 
     def view(self) -> ClusterView:
-        _ = self.versions  # Query them first, so that the exec does not make the view outdated.
+        self._retry_ovs_version()  # Query the versions first, so that the exec does not make the view outdated.
         view = super().view()  # The servers respond at different times, so their reports must be reconciled.
         # A frozen server responds only when it continues. Dating that response back would hide the outage.
         view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))
@@ -228,12 +248,14 @@ class KubernetesExecutor(ClusterExecutor):
         return self._add_northd_probe(self._file_verifier.add_results(view))
 
     def _add_northd_probe(self, view: ClusterView) -> ClusterView:
-        """Add ovn-northd's probe interval to ``view``. It is queried only once, and only if the databases are large."""
-        leader = view.leader(Database.NB)
-        if self._northd_probe_reply is None and leader is not None and database_sizes(view) is not None:
+        """Add ovn-northd's probe interval to ``view``. It is read only once, and only if the databases are large."""
+        leader, reply = view.leader(Database.NB), self._northd_probe_reply
+        is_due = reply is None or (not reply.ok and self.now() - self._northd_probe_queried_at >= LOOKUP_RETRY_INTERVAL)
+        if is_due and leader is not None and database_sizes(view) is not None:
             self._northd_probe_reply = self._run_in_container(
                 leader[0], lambda container: ovsdb_commands.run(self.api, container, *PROBE_INTERVAL_QUERY.split())
             )
+            self._northd_probe_queried_at = self.now()
         reply = self._northd_probe_reply
         return view if reply is None else replace(view, northd_probe_ms=parse_probe_interval(reply.text))
 
@@ -302,11 +324,11 @@ class KubernetesExecutor(ClusterExecutor):
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
         """Query ``cluster/status`` of all servers concurrently.
 
-        A server that did not respond to the previous call gets a short timeout. During a rollout, all timeouts are
-        short. If a server then does not respond in time, its status from the previous call is returned.
-        :class:`StatusWatch` ends the wait for a frozen node early.
+        A server that did not respond to the previous call gets a short timeout, until it responds to any query. During
+        a rollout, all timeouts are short. If a server then does not respond in time, its status from the previous call
+        is returned. :class:`StatusWatch` ends the wait for a frozen node early.
         """
-        started, unresponsive = self.now(), self._unresponsive
+        started, unresponsive = self.now(), self._recheck_unresponsive(pods)
         full_timeout = ROLLOUT_STATUS_TIMEOUT if self._rolling else ovsdb_commands.STATUS_TIMEOUT
         short_timeout = min(full_timeout, UNRESPONSIVE_TIMEOUT + 2 * self._response_time)
         jobs = {}
@@ -342,6 +364,25 @@ class KubernetesExecutor(ClusterExecutor):
         timers = [r.status.election_timer for r in reports if r.status is not None]
         self._election_timer = max(timers, default=5000) / 1000
         return reports
+
+    def _recheck_unresponsive(self, pods: Mapping[str, Object]) -> set[tuple[str, Database]]:
+        """Return the servers that are still unresponsive, and keep a query with the full timeout running for each.
+
+        Without that query, a node that needs more than the short timeout could never respond again. Its status is
+        discarded, because it may be older than a change that the caller has made since.
+        """
+        queries = {}
+        for pod, database in product(pods.values(), DATABASES):
+            key = pod["metadata"]["uid"], database
+            if key not in self._unresponsive:
+                continue
+            query = self._background_queries.get(key)
+            if query is not None and not query.wait(0.0):
+                queries[key] = query
+            elif query is None or query.result().is_outcome_unknown:
+                queries[key] = ovsdb_commands.start_status_query(self.api, self._container(pod), database)
+        self._background_queries = queries
+        return set(queries)
 
     def status(self, database: Database, node: str) -> Report:
         if (container := self._find_container(node)) is None:
