@@ -153,7 +153,7 @@ def test_status_blames_access_only_if_it_can_be_cause(cluster, nodes, error, is_
         (ERRORS["konnectivity"], True),
         (UNKNOWN, True),
         ("failed to exec in container: container is in CONTAINER_EXITED state", False),
-        ("command terminated with exit code 137", False),
+        ("command terminated with exit code 137", True),
     ],
 )
 def test_cluster_file_has_failed_query_unless_container_stopped(cluster, error, is_unknown, options):

@@ -171,7 +171,12 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
 
     def status_text(self, database: Database, node: str) -> Reply:
         report = self.status(database, node)
-        return Reply(0, raft_status.render(report.status)) if report.status is not None else Reply(2, report.error)
+        if report.status is not None:
+            return Reply(0, raft_status.render(report.status))
+        if report.error != UNREACHABLE_MESSAGE:
+            return Reply(2, report.error)
+        # This text can be read as pasted output, in which only the real wording shows a stopped server.
+        return Reply(1, f'ovs-appctl: cannot connect to "{database.control}" (Connection refused)')
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
         if self.kube.is_kubelet_stopped(node):

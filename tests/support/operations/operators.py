@@ -115,8 +115,9 @@ class Operators:
                 reply = Reply(0, f"{reply.text.rstrip()}\nsize: {sizes.of(database) << 20}\n")
         else:
             return LabJob(api, place, command, *rest)
-        result = ExecResult(ExecOutcome.DONE if reply.ok else ExecOutcome.NONZERO, reply.code, reply.text.encode(), b"")
-        return finished_job(result)
+        if reply.ok:
+            return finished_job(ExecResult(ExecOutcome.DONE, 0, reply.text.encode(), b""))
+        return finished_job(ExecResult(ExecOutcome.NONZERO, reply.code, b"", reply.text.encode()))
 
     def type(self, *arguments: str, stdin: str = "") -> Result:
         """Run a command against the lab, adding ``--backend kube`` if the command has that option."""

@@ -48,7 +48,7 @@ class Lab(SimulatedExecutor):
         report = self.status(database, node)
         status = report.status
         if status is None:
-            return Reply(2, report.error)
+            return super().status_text(database, node)
         past = {
             name: ago + round(self.since * 1000)
             for name in ("election_started_ms", "election_won_ms")
