@@ -31,13 +31,14 @@ from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeR
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout_control import pause_rollout
+from harness.procedures.steps.transfer import POLL_INTERVAL, is_between_kicks
 from harness.procedures.steps.warnings import receive_warnings
 from harness.runner.election_timers import TimerOverride
 from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
 from harness.runner.journal import Journal
 from harness.runner.resumed_rollout import ResumedRolloutGuard
 from harness.runner.start_guard import StartGuard, end_stall_before_stop
-from harness.runner.unlisted_leader import RevertGuard
+from harness.runner.unlisted_leader import RevertGuard, is_stalled_by_lists
 from harness.runner.unplanned_stops import RestartWatcher
 
 PRECONDITION_TIMEOUT = 90.0
@@ -199,6 +200,8 @@ class Runner:
         self._outcomes: list[StepOutcome] = []
         self._first_view: ClusterView | None = None
         self._has_acted = False
+        self._error: Exception | None = None
+        """The error that has ended the steps, if any."""
         self._database_size = 0
         self._step_in_progress: Step | None = None
         changes_members = plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
@@ -217,6 +220,11 @@ class Runner:
     def _has_changed_cluster(self) -> bool:
         return self._has_acted or self._executor.transfers > 0
 
+    @property
+    def _can_protect_writes(self) -> bool:
+        """Whether the guards may act for the clients. A run that reports "nothing was changed" must not act."""
+        return self._is_guarded_change and self._has_changed_cluster
+
     def _observe(self, view: ClusterView) -> None:
         self._first_view = self._first_view or view
         self._suspension_guard.observe(view)
@@ -224,7 +232,7 @@ class Runner:
 
     def _on_poll(self, view: ClusterView) -> None:
         self._report_restarts(view)
-        if self._is_guarded_change and self._has_changed_cluster:
+        if self._can_protect_writes:
             self._lock_guard.check(view)
         if self._can_stop_for_revert:
             self._check_for_revert(view)
@@ -235,10 +243,10 @@ class Runner:
 
     def _on_action_wait(self, condition: str) -> None:
         self._report_action(condition)
-        # This step polls only the workload's status, so the guard needs a view of its own.
+        # This step polls only the workload's status, so the guards need a view of their own.
         is_awaiting_rollout = self._watched is not None and isinstance(self._watched[1], RolloutStatus)
-        if condition and is_awaiting_rollout and self._can_stop_for_revert:
-            self._check_for_revert(self._executor.inner.view())
+        if condition and is_awaiting_rollout and self._can_protect_writes:
+            self._on_poll(self._executor.inner.view())
 
     @property
     def _can_stop_for_revert(self) -> bool:
@@ -274,41 +282,68 @@ class Runner:
             "run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **takeover, **numbering
         )
         try:
-            for number, step in enumerate(self._plan.steps, start=1):
-                self._run_step(number, step)
-                self._rebuild_guard.check_after(step, self._outcomes[-1].installed)
-                if self._pace.between and number < len(self._plan.steps):
-                    self._executor.sleep(self._pace.between)
-            self._rebuild_guard.check_end()
-        except KeyboardInterrupt:
+            self._run_steps()
+        except KeyboardInterrupt:  # The operator has asked for an immediate stop, so do not wait for other guards.
             self._restore_rollout_pause()
             self._timers.restore()
             why = self._explain_unsafe_stop()
             self._write_journal("interrupted", after=len(self._outcomes), safe=not why)
             seen = f"stopped after step {self._plan.format_position(len(self._outcomes), ' of ')}"
             raise Interrupted(seen, why=why, todo=self._resume_advice()) from None
-        except OvnswapError as error:
-            if isinstance(error, CommandFailed):
-                error.todo = f"fix the cause; {self._resume_advice()}"
-            self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
-            self._restore_rollout_pause()
-            if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed | Inconclusive):
-                self._lock_guard.check_before_stop()
-            if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
-                self._move_leaders_for_clients()
-                with suppress(OvnswapError):  # This must not replace the error that stopped the run.
-                    end_stall_before_stop(self._executor.inner)
-            self._timers.restore()
-            raise
-        self._timers.restore()
         ended = self._executor.now()
         self._write_journal("finished", at=ended)
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
+
+    def _run_steps(self) -> None:
+        """Run the steps, and then the guards that leave the cluster usable, regardless of how the steps have ended."""
+        try:
+            for number, step in enumerate(self._plan.steps, start=1):
+                self._run_step(number, step)
+                self._rebuild_guard.check_after(step, self._outcomes[-1].installed)
+                if self._pace.between and number < len(self._plan.steps):
+                    self._executor.sleep(self._pace.between)
+            self._rebuild_guard.check_end()
+        except Exception as error:
+            self._error = error
+            if isinstance(error, CommandFailed):
+                error.todo = f"fix the cause; {self._resume_advice()}"
+            if isinstance(error, OvnswapError):
+                name = type(error).__name__
+                self._write_journal("stopped", error=name, seen=error.seen, why=error.why, todo=error.todo)
+            # If this fails, the operator must pause the rollout immediately, so no guard may delay that error.
+            self._restore_rollout_pause()
+            self._guard_exit()
+            raise
+        self._guard_exit()
+
+    def _guard_exit(self) -> None:
+        """End the stalls that would outlast the run, and restore the election timers.
+
+        The executor rejects these changes if the run has lost its lock.
+        """
+        if self._can_protect_writes:
+            self._lock_guard.check_before_stop()
+            with suppress(OvnswapError):  # This must not replace the error that stopped the run.
+                if self._needs_leader_check():
+                    self._move_leaders_for_clients()
+                    end_stall_before_stop(self._executor.inner)
+        self._timers.restore()
+
+    def _needs_leader_check(self) -> bool:
+        """Return whether a run that ends now has to move the leaders to members that the clients can use."""
+        if self._error is None:
+            return False  # The plan has set the address lists. If they are wrong, the final check must see that.
+        if isinstance(self._error, StepFailed):
+            return True
+        # A rollback may follow, or a kick may be in flight, so only a current stall justifies a transfer.
+        return is_stalled_by_lists(self._executor.view())
 
     def _explain_unsafe_stop(self) -> str:
         """Return why an interrupted run is not at a safe point, or "" if it is."""
         if self._step_in_progress is not None:
             return f"step {self._step_in_progress.title!r} started but did not finish, so this is not a safe point"
+        if self._error is not None and not isinstance(self._error, StoppedSafe):
+            return f"the run had already failed: {self._error}"
         if self._first_view is None:
             return ""
         rows = self._plan.forecast(self._first_view)[: len(self._outcomes)]
@@ -361,15 +396,27 @@ class Runner:
         ):
             pause_rollout(self._executor, view, workload.name)
 
+    def _poll_between_steps(self) -> ClusterView:
+        """Return the current view, after freeing ovn-northd's lock if it is stuck. Many steps never wait."""
+        view = self._executor.view()
+        # Nothing may delay the second kick (see the rule KICKS-TOGETHER).
+        if not self._can_protect_writes or is_between_kicks(view):
+            return view
+        started = self._executor.now()
+        self._lock_guard.check(view)
+        is_outdated = self._executor.now() - started >= POLL_INTERVAL
+        return self._executor.view() if is_outdated else view
+
     def _run_step(self, number: int, step: Step) -> None:
-        if self._control is not None and (reason := self._control.before(number, view := self._executor.view())):
+        if self._control is not None and (reason := self._control.before(number, view := self._poll_between_steps())):
             raise self._build_stop_error(number, reason, view)
         started = self._executor.now()
         self._wait_reason, self._wait_symptom = "", None
         self._report_progress("started", number, step)
         self._suspension_guard.start_step()
         self._revert_guard.start_step(step)
-        view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
+        # Poll again, because the operator may have taken a long time to confirm the step.
+        view = self._poll_between_steps()
         if number == 1 and self._is_guarded_change:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
             self._initial_pause = PauseRollout(CENTRAL) if _is_paused_or_delayed(view) else None

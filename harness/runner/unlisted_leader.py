@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Workload, health, nb_leader
 from harness.cluster.addresses import split_list
+from harness.cluster.transfer_risk import is_sb_stalled_by_lists
 from harness.errors import StepFailed
 from harness.procedures.diagnosis.conditions.clients import detect_unserved_client
 from harness.procedures.plan import find_write_clients
@@ -66,6 +67,12 @@ class RevertGuard:
 
     def _find_dropped_hosts(self, client: Workload) -> set[str]:
         return self._listed.get(client.name, set()).difference(split_list(client.env["OVN_DB_IPS"]))
+
+
+def is_stalled_by_lists(view: ClusterView) -> bool:
+    """Return whether a client or every ovn-northd does not list a leader, and no kick prevents a transfer."""
+    is_stalled = bool(_describe_blocked_client(view, find_write_clients(view))) or is_sb_stalled_by_lists(view)
+    return is_stalled and not _is_kick_in_progress(view)
 
 
 def _is_kick_in_progress(view: ClusterView) -> bool:

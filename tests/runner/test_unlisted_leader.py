@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from contextlib import closing
+from dataclasses import dataclass, replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import ClusterView, Database, Versions
 from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import StepFailed
+from harness.errors import Inconclusive, Interrupted, StepFailed
+from harness.executor import Executor
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import SetEnv
+from harness.procedures.steps import SetEnv, Step
 from harness.procedures.steps.leadership import find_leader_hosts
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.replay import replay_case
 from harness.rehearsal.single_run import Verdict
+from harness.runner import Runner
 from harness.runner.resumed_rollout import ResumedRolloutGuard
 from harness.runner.unlisted_leader import RevertGuard, UnlistedLeaderLog
 from tests.support.views import healthy
@@ -88,3 +94,25 @@ def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault
     assert not run.stalls_until_rerun
     assert any(event.kind is EventKind.LEADER_UNLISTED for event in run.story)
     assert "--reconcile" in [event.text for event in run.story if event.text.startswith("the operator ")][-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("error", [Inconclusive("x"), Interrupted("x"), ValueError("x")], ids=repr)
+@pytest.mark.parametrize("is_leader_unlisted", [True, False])
+def test_run_moves_unlisted_leader_after_any_error(error: Exception, is_leader_unlisted: bool) -> None:
+    with closing(SimulatedExecutor(ClusterSpec(spares=1, versions=V1_16_2))) as lab:
+        leaders = find_leader_hosts(view := lab.view())
+        dropped = next(host for host in view.node_ips if (host == leaders[Database.NB]) == is_leader_unlisted)
+
+        @dataclass(frozen=True)
+        class _FailAfterRevert(Step):
+            def act(self, executor: Executor, view: ClusterView) -> None:
+                listed = ",".join(host for host in view.node_ips if host != dropped)
+                lab.set_env("Deployment", CONTROLLER, "OVN_DB_IPS", listed)
+                lab.sleep(60)
+                raise error
+
+        with pytest.raises(type(error)):
+            Runner(lab, Plan("guarded", "remove", None, None, (_FailAfterRevert(),))).run()
+        assert dropped not in find_leader_hosts(lab.view()).values()
+        assert (find_leader_hosts(lab.view()) != leaders) == is_leader_unlisted

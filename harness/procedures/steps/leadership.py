@@ -28,7 +28,14 @@ from harness.executor import Executor
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal
 from harness.procedures.steps.command_lines import StepCommand
-from harness.procedures.steps.transfer import hand_over_before_stop, poll_for, request_transfer
+from harness.procedures.steps.transfer import (
+    follow_leaders,
+    free_lock,
+    hand_over_before_stop,
+    is_lock_stuck,
+    poll_for,
+    request_transfer,
+)
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.
@@ -107,8 +114,14 @@ def _await_leaders(executor: Executor, timeout: float) -> ClusterView | None:
 
 def _await_former_leader(executor: Executor, node: str) -> None:
     """Wait until the member on ``node`` is back, if its transfer has made the leader checker end its container."""
+    has_freed_lock = False
     for _ in poll_for(executor, SETTLE_TIMEOUT):
         view = executor.view()
+        # The member's node may be lost instead, and the runner's guards do not run during these polls.
+        if not has_freed_lock and is_lock_stuck(executor, view, northd.find_unresponsive_hosts(view)):
+            has_freed_lock = True  # Each attempt disconnects the clients.
+            if free_lock(executor, view):
+                follow_leaders(executor, view)
         if is_sb_stalled_by_lists(view):
             return  # The member may stay down, and the next transfer is urgent.
         if (pod := view.central_pod(node)) is None or pod.terminating:

@@ -287,7 +287,7 @@ def request_transfer(
     try:
         require_leader_files(executor, view, node)
     except StepFailed as error:
-        if is_required or is_before_stop or not _is_between_kicks(view):
+        if is_required or is_before_stop or not is_between_kicks(view):
             raise
         # The old node's sb server is about to stop, so the second kick must go ahead (see the rule KICKS-TOGETHER).
         report_warning(f"skipped a leadership transfer: {error}")
@@ -305,7 +305,8 @@ def request_transfer(
     return True
 
 
-def _is_between_kicks(view: ClusterView) -> bool:
+def is_between_kicks(view: ClusterView) -> bool:
+    """Return whether a member has left nb, but not sb yet."""
     return not set(health.member_hosts(view, Database.SB)).issubset(health.member_hosts(view, Database.NB))
 
 
