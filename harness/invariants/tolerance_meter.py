@@ -32,6 +32,11 @@ class ToleranceMeter:
         self._latest: dict[Database, QuorumSample] = {}
         self._measured_until = 0.0
 
+    @property
+    def current_margins(self) -> dict[Database, int]:
+        """The part of ``margins`` that the latest samples show. The other values are the last known ones."""
+        return {database: margin for database, margin in self.margins.items() if self._latest[database].is_observed}
+
     def record(self, sample: QuorumSample) -> None:
         """Record a change of quorum that a backend has reported or a poll has shown."""
         self.advance_to(sample.at)

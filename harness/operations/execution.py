@@ -29,7 +29,7 @@ from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit, await_service
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
-from harness.runner.unplanned_stops import StopDetector
+from harness.runner.unplanned_stops import StopDetector, TransferRecorder
 
 if TYPE_CHECKING:
     from harness.executors.kube.lease import LeaseLock
@@ -71,7 +71,7 @@ def run(
         if client is not None:
             control.check_write_stalls(client)
 
-    session = MonitoredExecutor(lab.executor, on_poll, plan, recorder)
+    session = MonitoredExecutor(TransferRecorder(lab.executor, stop_detector), on_poll, plan, recorder)
     audit = AuditTrail(lab.executor, journal.record_without_timestamp)
 
     def watch(progress: Progress) -> None:

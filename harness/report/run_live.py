@@ -33,11 +33,16 @@ STYLES = {"done": "green", "skipped": "dim", "failed": "bold red", "running": "b
 HEARTBEAT_INTERVAL = 20.0
 """The longest time without output, in real seconds."""
 
+MAX_MARGIN_AGE = 10.0
+"""The real seconds after a poll from which its fault tolerance is displayed with its age."""
+
 
 class Reporter(AbstractContextManager["Reporter"]):
     """A context manager that reports the progress of a run. It never raises because of a failure to write output."""
 
-    _margins: Mapping[str, int] = MappingProxyType({})
+    _margins: Mapping[str, int | None] = MappingProxyType({})
+    _polled_at = 0.0
+    _clock: Callable[[], float] = time.monotonic
 
     @abstractmethod
     def __call__(self, progress: Progress) -> None:
@@ -47,8 +52,17 @@ class Reporter(AbstractContextManager["Reporter"]):
         return
 
     def margins(self, values: Mapping[str, int]) -> None:
-        """Update the number of server failures that each database can currently tolerate."""
-        self._margins = dict(values)
+        """Update the number of server failures that each database can tolerate. An omitted one becomes unknown."""
+        self._margins = {**dict.fromkeys(self._margins), **values}
+        self._polled_at = self._clock()
+
+    def _format_margins(self, separator: str) -> str:
+        """Format the fault tolerance. A file check or a slow poll can leave it outdated for minutes."""
+        text = separator.join(
+            f"{name} {'unknown' if value is None else format_margin(value)}" for name, value in self._margins.items()
+        )
+        age = self._clock() - self._polled_at
+        return f"{text}, {age:.0f} s ago" if text and age >= MAX_MARGIN_AGE else text
 
 
 def _indented_log(progress: Progress) -> str:
@@ -58,7 +72,7 @@ def _indented_log(progress: Progress) -> str:
 
 def _is_same_problem(earlier: Progress, progress: Progress) -> bool:
     """Check whether both events wait for the same problem of the same nodes, such as a lag that has only grown."""
-    if not earlier.kind == progress.kind == "waiting":
+    if earlier.kind not in ("waiting", "acting") or progress.kind != "waiting":
         return False
     symptom = progress.symptom
     return symptom is not None and bool(symptom.nodes) and symptom == earlier.symptom
@@ -68,12 +82,15 @@ class PlainReporter(Reporter):
     """A reporter that prints one line per event, and repeats the current step while it has nothing else to print.
 
     The repeated line has the latest reason for the wait. Reasons that can change every few seconds appear only there.
+    A step that is not waiting for anything is shown as running.
     """
 
-    def __init__(self, say: Callable[[str], None]) -> None:
+    def __init__(self, say: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
         self._print = say
+        self._clock = clock
+        self._is_step_running = False
         self._unfinished: Progress | None = None
-        """The event to repeat. It is None between steps, when a prompt may be on the screen."""
+        """The event to repeat. Between steps, it is None unless a guard is waiting, because a prompt may be shown."""
         self._heartbeat = Heartbeat(self._repeat_step)
 
     def __enter__(self) -> PlainReporter:
@@ -85,18 +102,24 @@ class PlainReporter(Reporter):
 
     def __call__(self, progress: Progress) -> None:
         earlier = self._unfinished
+        if progress.kind == "acting" and not self._is_step_running:
+            self._heartbeat.reset()
+            self._unfinished = progress if progress.text else None
+            return
         if earlier is not None and (progress.kind == "acting" or _is_same_problem(earlier, progress)):
             # The heartbeat counts its seconds from the last printed event, so keep that event's time.
             self._unfinished = replace(progress, at=earlier.at)
             return
         if progress.kind not in ("restarted", "note"):
             self._heartbeat.reset()
-            self._unfinished = progress if progress.kind in ("started", "waiting") else None
+            self._is_step_running = progress.kind in ("started", "waiting")
+            self._unfinished = progress if self._is_step_running else None
         self._print_event(progress)
 
     def _repeat_step(self, seconds: float) -> None:
         if (progress := self._unfinished) is not None:
-            self._print_event(replace(progress, kind="waiting", at=progress.at + seconds))
+            kind = "waiting" if progress.text else "running"
+            self._print_event(replace(progress, kind=kind, at=progress.at + seconds))
 
     def _print_event(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only and not isinstance(progress.step, RunCommand):
@@ -110,7 +133,7 @@ class PlainReporter(Reporter):
         line = f"[{progress.at:6.1f} s] {position} {progress.kind:<8} {clean(progress.step.title)}"
         # Put the tolerated failures before the text, because the text may end with a command to copy.
         if progress.kind != "started" and self._margins:
-            line += " [" + " ".join(f"{name} {format_margin(value)}" for name, value in self._margins.items()) + "]"
+            line += f" [{self._format_margins(' ')}]"
         self._print(f"{line}{f': {text}' if text else ''}")
 
 
@@ -175,7 +198,8 @@ class LiveReporter(Reporter):
             self._step_start_time = self._clock()
         self._current = progress.number - 1
         self._waiting = clean(progress.text) if progress.kind in ("waiting", "acting") else ""
-        self._states[self._current] = progress.kind if progress.kind in STYLES else "running"
+        if progress.kind != "acting":  # A guard can also wait after the step has ended.
+            self._states[self._current] = progress.kind if progress.kind in STYLES else "running"
 
     def render(self) -> RenderableType:
         """Render the current state of the display."""
@@ -218,7 +242,7 @@ class LiveReporter(Reporter):
         if len(self._seconds) >= len(self._titles):
             remaining = max(0.0, self._seconds[number] - (now - self._step_start_time))
             yield "left", f"about {format_minutes(remaining + sum(self._seconds[number + 1 :]))}"
-        tolerance = "  ".join(f"{name} {format_margin(value)}" for name, value in self._margins.items()) or "unknown"
+        tolerance = self._format_margins("  ") or "unknown"
         yield (
             "members",
             "; ".join(part for part in (self._status.members_summary(), f"{TOLERANCE}: {tolerance}") if part),

@@ -166,23 +166,26 @@ def _advise_after_success(end: EndCheckResult) -> str:
 
 
 _STOP_CAUSES = {
-    StopCause.CONTAINER_RESTARTED: "the container of pod {pod} restarted (on some releases, a leadership transfer "
-    "causes that: ovnswap explain VERSION)",
-    StopCause.NODE_NOT_READY: "its node became NotReady",
+    StopCause.CONTAINER_RESTARTED: "the container of pod {pod} restarted",
+    StopCause.NODE_NOT_READY: "its node became NotReady or was deleted",
     StopCause.POD_DELETED: "pod {pod} was deleted or evicted",
 }
 
 
 def _unplanned_stop_lines(stops: Sequence[UnplannedStop]) -> list[str]:
     """Format one line for each pod and cause, so that a crash loop does not fill the summary."""
-    groups: dict[tuple[str, StopCause], list[UnplannedStop]] = {}
+    groups: dict[tuple[str, StopCause, bool], list[UnplannedStop]] = {}
     for stop in stops:
-        groups.setdefault((stop.pod, stop.cause), []).append(stop)
+        groups.setdefault((stop.pod, stop.cause, stop.follows_transfer), []).append(stop)
     lines = []
     for first, *later in groups.values():
         cause = _STOP_CAUSES[first.cause].format(pod=clean(first.pod))
+        if first.follows_transfer:
+            cause += " right after a leadership transfer (some releases cause that: ovnswap explain VERSION)"
+        # The servers keep running if only the kubelet has failed.
+        event = "may have stopped" if first.cause is StopCause.NODE_NOT_READY else "stopped unexpectedly"
         when = f"during step {first.step}" + (f" and {format_count(len(later), 'more time')}" if later else "")
-        lines.append(f"warning: the member on {clean(first.node)} stopped unexpectedly {when}: {cause}")
+        lines.append(f"warning: the member on {clean(first.node)} {event} {when}: {cause}")
     return lines
 
 
@@ -218,7 +221,8 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
         stalls += f" (probe interval: {history.interval:.3g} s; shorter stalls can be missed)"
     lines = [f"client:  {format_count(nb, 'write')} acknowledged in nb, {sb} {sb_suffix}; longest stall: {stalls}"]
     if isinstance(history, ProbeHistory) and history.unmeasured >= 1:
-        lines += [f"unknown: write stalls were not measured for {history.unmeasured:.0f} s, because exec failed"]
+        seconds = f"{history.unmeasured:.0f} s"
+        lines += [f"unknown: write stalls were not measured for {seconds}, in which the probe reached no server"]
     if end is None:
         return lines
     if end.lost:

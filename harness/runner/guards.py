@@ -34,6 +34,7 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.transfer import follow_leaders, free_lock, is_lock_stuck
+from harness.procedures.steps.waits import sleep_for
 
 _PATCH_SECONDS = 10.0
 
@@ -222,7 +223,8 @@ class LockGuard:
                 if not is_lock_stuck(self._executor, view, suspects):
                     return
                 # Only the leader's status can tell a lost node from one whose kubelet is down, and that takes time.
-                self._executor.sleep(2 * leader[1].election_timer / 1000)
+                reason = "the leader of sb to show whether the holder of ovn-northd's lock is lost"
+                sleep_for(self._executor, 2 * leader[1].election_timer / 1000, reason)
                 view = self._executor.view()
             self._free_if_stuck(view)
 

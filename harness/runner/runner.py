@@ -31,7 +31,8 @@ from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeR
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout_control import pause_rollout
-from harness.procedures.steps.transfer import POLL_INTERVAL, is_between_kicks
+from harness.procedures.steps.transfer import is_between_kicks
+from harness.procedures.steps.waits import POLL_INTERVAL, receive_wait_reasons, sleep_for, waiting_for
 from harness.procedures.steps.warnings import receive_warnings
 from harness.runner.election_timers import TimerOverride
 from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
@@ -95,8 +96,9 @@ class RunResult:
 class Progress:
     """An event for observers: ``kind`` is started, waiting, acting, restarted, note, done, skipped or failed.
 
-    A ``waiting`` event reports each new reason why the step cannot start or is not complete. An ``acting`` event ends
-    that reason. Its ``text`` is the condition that the step's action waits for, or "" if the action is not waiting.
+    A ``waiting`` event reports each new reason why the step cannot start or is not complete. An ``acting`` event
+    replaces that reason. Its ``text`` is the condition that the step's action or a guard waits for, or "" if nothing is
+    waiting. It can also follow the end of its step, because the guards run between steps and before the run ends.
     Only the callback ``watch_action`` gets these events, because ``watch`` may assume that no action is under way.
 
     A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
@@ -199,6 +201,8 @@ class Runner:
         self._control = control
         self._outcomes: list[StepOutcome] = []
         self._first_view: ClusterView | None = None
+        self._number = 0
+        """The number of the latest step that has started."""
         self._has_acted = False
         self._error: Exception | None = None
         """The error that has ended the steps, if any."""
@@ -241,11 +245,10 @@ class Runner:
         self._rollout_guard.check(view)  # The rollout comes first, because it may be about to delete the next pod.
         self._revert_guard.check(view)
 
-    def _on_action_wait(self, condition: str) -> None:
-        self._report_action(condition)
+    def _on_action_wait(self) -> None:
         # This step polls only the workload's status, so the guards need a view of their own.
         is_awaiting_rollout = self._watched is not None and isinstance(self._watched[1], RolloutStatus)
-        if condition and is_awaiting_rollout and self._can_protect_writes:
+        if is_awaiting_rollout and self._can_protect_writes:
             self._on_poll(self._executor.inner.view())
 
     @property
@@ -264,7 +267,7 @@ class Runner:
             Interrupted: The operator pressed Ctrl-C.
             StoppedSafe: The :class:`StopControl` stopped the run between two steps.
         """
-        with receive_warnings(self._report_warning):
+        with receive_warnings(self._report_warning), receive_wait_reasons(self._report_action):
             return self._run_plan()
 
     def _run_plan(self) -> RunResult:
@@ -301,7 +304,7 @@ class Runner:
                 self._run_step(number, step)
                 self._rebuild_guard.check_after(step, self._outcomes[-1].installed)
                 if self._pace.between and number < len(self._plan.steps):
-                    self._executor.sleep(self._pace.between)
+                    sleep_for(self._executor, self._pace.between, "the pause between two steps to end")
             self._rebuild_guard.check_end()
         except Exception as error:
             self._error = error
@@ -365,7 +368,7 @@ class Runner:
             self._move_unusable_leaders(view)
             if self._revert_guard.has_dropped_member(view):
                 # The same revert usually stops a pod, and the resulting election can choose the unlisted member.
-                self._executor.sleep(REVERT_SETTLE_TIME)
+                sleep_for(self._executor, REVERT_SETTLE_TIME, "Kubernetes to act on the reverted address lists")
                 self._move_unusable_leaders(self._executor.view())
         except StepFailed as error:
             self._report_warning(f"failed to move a leader that the clients may be unable to use: {error}")
@@ -398,7 +401,8 @@ class Runner:
 
     def _poll_between_steps(self) -> ClusterView:
         """Return the current view, after freeing ovn-northd's lock if it is stuck. Many steps never wait."""
-        view = self._executor.view()
+        with waiting_for("the status of the servers"):
+            view = self._executor.view()
         # Nothing may delay the second kick (see the rule KICKS-TOGETHER).
         if not self._can_protect_writes or is_between_kicks(view):
             return view
@@ -411,7 +415,7 @@ class Runner:
         if self._control is not None and (reason := self._control.before(number, view := self._poll_between_steps())):
             raise self._build_stop_error(number, reason, view)
         started = self._executor.now()
-        self._wait_reason, self._wait_symptom = "", None
+        self._number, self._wait_reason, self._wait_symptom = number, "", None
         self._report_progress("started", number, step)
         self._suspension_guard.start_step()
         self._revert_guard.start_step(step)
@@ -496,6 +500,7 @@ class Runner:
             if not step.read_only:
                 self._step_in_progress = step
                 view = self._release_rollout_hold(view)
+            self._wait_reason, self._wait_symptom = "", None
             self._report_action("")
             with self._executor.acting():
                 reply = step.act(self._executor, view)
@@ -523,7 +528,7 @@ class Runner:
         problem, view = self._check_precondition(step, view)
         if problem is None:
             return view
-        self._report_wait("waiting", number, step, reason=problem.seen, symptom=problem.symptom)
+        self._report_wait(number, step, reason=problem.seen, symptom=problem.symptom)
         remaining: Problem | None = problem
 
         def ready() -> bool:
@@ -534,11 +539,11 @@ class Runner:
             self._stop_if_requested(number, step, view, is_ready=False)
             if self._has_changed_cluster:
                 self._check_suspension(view)
-            self._report_wait("waiting", number, step, reason=remaining.seen, symptom=remaining.symptom)
+            self._report_wait(number, step, reason=remaining.seen, symptom=remaining.symptom)
             return False
 
         with suppress(WaitTimeout):
-            self._executor.wait(ready, extend_timeout(PRECONDITION_TIMEOUT, self._database_size), problem.seen)
+            self._executor.poll_until(ready, extend_timeout(PRECONDITION_TIMEOUT, self._database_size), problem.seen)
         if remaining is None:
             return view
         if not self._has_changed_cluster:
@@ -579,7 +584,7 @@ class Runner:
             view = self._executor.view()
             if (waiting := step.pending(view)) is not None:
                 symptom = waiting.symptom if isinstance(waiting, HealthProblem) else None
-                self._report_wait("waiting", number, step, reason=str(waiting), symptom=symptom)
+                self._report_wait(number, step, reason=str(waiting), symptom=symptom)
                 self._rebuild_guard.check_waiting(step, view, view.at - started)
                 self._check_suspension(view)
                 step.while_waiting(self._executor, view)
@@ -598,23 +603,29 @@ class Runner:
             return waiting is None
 
         try:
-            self._executor.wait(done, extend_timeout(step.deadline, self._database_size), step.title)
+            self._executor.poll_until(done, extend_timeout(step.deadline, self._database_size), step.title)
         except WaitTimeout as timeout:
             reason = f"{step.title}: {last}" if last else timeout.reason
             raise WaitTimeout(reason, timeout.timeout, is_step=True) from None
 
-    def _report_wait(self, kind: str, number: int, step: Step, *, reason: str, symptom: Symptom | None = None) -> None:
-        """Report ``reason``, unless it is still the same."""
+    def _report_wait(self, number: int, step: Step, *, reason: str, symptom: Symptom | None) -> None:
+        """Report why ``step`` cannot start or is not complete, unless the reason is still the same."""
         if reason != self._wait_reason:
             self._wait_reason, self._wait_symptom = reason, symptom
-            self._report_progress(kind, number, step, reason, symptom=symptom)
+            self._report_progress("waiting", number, step, reason, symptom=symptom)
 
     def _report_action(self, condition: str) -> None:
-        """Report the condition that the current step's action waits for, or "" if it is not waiting."""
-        if self._watched is not None:
-            number, step, _ = self._watched
-            # Observers already show the title, which some steps pass as their condition.
-            self._report_wait("acting", number, step, reason="" if condition == step.title else condition)
+        """Report the condition that an action or a guard waits for. Without one, the step's own reason applies."""
+        if self._watch_action is None or not self._number:
+            return
+        step = self._plan.steps[self._number - 1]
+        # Observers already show the title, which some steps pass as their condition.
+        if condition and condition != step.title:
+            self._report_progress("acting", self._number, step, condition)
+        elif self._watched is not None:
+            self._report_progress("acting", self._number, step, self._wait_reason, symptom=self._wait_symptom)
+        else:
+            self._report_progress("acting", self._number, step)
 
     def _report_restarts(self, view: ClusterView) -> None:
         if self._watched is None:

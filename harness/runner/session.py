@@ -370,8 +370,8 @@ class MonitoredExecutor(ObservedExecutor):
     """An executor that checks the invariants itself, by passing every change and every polled view to a monitor.
 
     ``lowest_tolerance`` has the lowest fault tolerance of each database so far. The callback ``tell`` receives the
-    current fault tolerance whenever the cluster is queried. ``plan`` defines the intended change, ``recorder``
-    receives every view, and ``own`` lists properties to check in addition to the built-in ones.
+    current fault tolerance after each poll, without the databases that the poll did not observe. ``plan`` defines the
+    intended change, ``recorder`` receives every view, and ``own`` lists properties to check besides the built-in ones.
     """
 
     def __init__(
@@ -423,7 +423,7 @@ class MonitoredExecutor(ObservedExecutor):
         self.observer.look(view)
         if self._recorder is not None:
             self._recorder.observe(with_lab_reports(view))
-        self._on_margins({database.value: margin for database, margin in self._meter.margins.items()})
+        self._on_margins({database.value: margin for database, margin in self._meter.current_margins.items()})
         return view
 
     def sleep(self, seconds: float) -> None:

@@ -18,6 +18,7 @@ from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Executor, LabExecutor
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, TRANSFER_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.transfer import can_postpone_nb_transfer, can_transfer, follow_leaders, request_transfer
+from harness.procedures.steps.waits import waiting_for
 from harness.procedures.steps.warnings import report_warning
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 
@@ -44,7 +45,7 @@ class StartGuard(ExecutorWrapper):
 
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
-    never transfers leadership. If a step's action has to wait, ``on_wait`` receives the reason, and "" afterwards.
+    never transfers leadership. If a step's action has to wait, ``on_wait`` is called after each failed poll.
     ``on_view`` receives every view.
     """
 
@@ -54,7 +55,7 @@ class StartGuard(ExecutorWrapper):
         on_poll: Callable[[ClusterView], None],
         *,
         enabled: bool,
-        on_wait: Callable[[str], None] = lambda _reason: None,
+        on_wait: Callable[[], None] = lambda: None,
         on_view: Callable[[ClusterView], None] = lambda _view: None,
     ) -> None:
         super().__init__(cast(LabExecutor, inner))
@@ -85,22 +86,24 @@ class StartGuard(ExecutorWrapper):
         return self._latest
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+        with waiting_for(reason):
+            return self.poll_until(condition, timeout, reason)
+
+    def poll_until(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+        """Wait without displaying ``reason``, because ``condition`` reports a more specific one."""
+
         def poll() -> T | None:
             self._latest = None
             result = condition()
             if not result and self._is_step_acting:
-                self._on_wait(reason)
+                self._on_wait()
             if not result and (view := self._unused_view()) is not None:
                 if not self._end_lasting_stall(view):
                     self._transfer_if_unlisted(view)
                 self._on_poll(view)
             return result
 
-        try:
-            return self.inner.wait(poll, timeout, reason)
-        finally:
-            if self._is_step_acting:
-                self._on_wait("")
+        return self.inner.wait(poll, timeout, reason)
 
     @contextmanager
     def acting(self) -> Iterator[None]:
@@ -217,8 +220,8 @@ def end_stall_before_stop(executor: Executor) -> None:
     for _ in range(_MAX_TRANSFERS):
         if not end_stall(executor, view):
             break
-        with suppress(WaitTimeout):
-            executor.wait(lambda: _is_settled(executor.view()), SETTLE_TIMEOUT, "nb and sb to have leaders")
+        with suppress(WaitTimeout), waiting_for(reason := "nb and sb to have leaders"):
+            executor.wait(lambda: _is_settled(executor.view()), SETTLE_TIMEOUT, reason)
         view = executor.view()
     if is_sb_stalled_by_lists(view):
         leaders = find_leader_hosts(view).items()

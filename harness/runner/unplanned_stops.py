@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health, rollout_order
 from harness.cluster.nb_leader import node_ips_of
-from harness.executor import Executor
+from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
+from harness.executor import Executor, LabExecutor
 from harness.procedures.steps import RollNextPod, Step
+from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.util.quoting import clean, word
 
 LOG_LINES = 8
@@ -27,13 +29,18 @@ class StopCause(Enum):
 
 @dataclass(frozen=True, slots=True)
 class UnplannedStop:
-    """A stop of the member on ``node``, which was noticed at the time ``at`` during step number ``step``."""
+    """A stop of the member on ``node``, which was noticed at the time ``at`` during step number ``step``.
+
+    ``follows_transfer`` is whether the container exited right after the run requested a transfer from that node, on a
+    release whose leader checker can cause that.
+    """
 
     node: str
     pod: str
     cause: StopCause
     step: int
     at: float
+    follows_transfer: bool = False
 
 
 class StopDetector:
@@ -45,6 +52,14 @@ class StopDetector:
         self._previous: ClusterView | None = None
         self._number = 0
         self._step: Step | None = None
+        self._served_at: dict[str, float] = {}
+        """The time of the latest view in which each pod ran a live member."""
+        self._transfers: dict[str, float] = {}
+        """The time of the latest request for a transfer from each running pod."""
+
+    def record_transfer(self, node: str, at: float) -> None:
+        """Record that the run has asked the member on ``node`` to transfer leadership."""
+        self._transfers.update((name, at) for name, pod in self._running.items() if pod.node == node)
 
     def start_step(self, number: int, step: Step) -> None:
         self._number, self._step = number, step
@@ -57,11 +72,21 @@ class StopDetector:
             elif (cause := _find_stop(view, before, pods.get(name))) is not None:
                 del self._running[name]
                 if cause is not StopCause.POD_DELETED or not self._can_step_delete(before, view):
-                    self.stops.append(UnplannedStop(before.node or "", name, cause, self._number, view.at))
+                    stop = UnplannedStop(before.node or "", name, cause, self._number, view.at)
+                    self.stops.append(replace(stop, follows_transfer=self._follows_transfer(stop, view)))
+                self._transfers.pop(name, None)  # A transfer explains at most one restart.
         for name, pod in pods.items():
-            if name not in self._running and _is_serving(view, pod):
-                self._running[name] = pod
+            if _is_serving(view, pod):
+                self._running.setdefault(name, pod)
+                self._served_at[name] = view.at
         self._previous = view
+
+    def _follows_transfer(self, stop: UnplannedStop, view: ClusterView) -> bool:
+        if stop.cause is not StopCause.CONTAINER_RESTARTED or stop.pod not in self._transfers:
+            return False
+        # The restart count rises only after the kubelet's back-off, so compare with the last sign of life instead.
+        has_survived = self._served_at[stop.pod] > self._transfers[stop.pod] + CHECKER_ROUND
+        return can_transfer_stop_leader(view) and not has_survived
 
     def _can_step_delete(self, pod: Pod, view: ClusterView) -> bool:
         """Return whether the current step, or a rollout that an earlier step started, may have deleted ``pod``."""
@@ -78,6 +103,22 @@ class StopDetector:
             return True
         _, written = access
         return f"pods {CENTRAL}" in written
+
+
+class TransferRecorder(ExecutorWrapper):
+    """An executor that reports each request for a leadership transfer to ``detector``."""
+
+    def __init__(self, inner: LabExecutor, detector: StopDetector) -> None:
+        super().__init__(inner)
+        self._detector = detector
+
+    def perform[T](self, action: ExecutorCall[T]) -> T:
+        try:
+            return super().perform(action)
+        finally:  # The request may have arrived even if its response was lost.
+            if action.method_name == "move_leadership":
+                _database, node = action.arguments
+                self._detector.record_transfer(str(node), self.now())
 
 
 def _is_serving(view: ClusterView, pod: Pod) -> bool:

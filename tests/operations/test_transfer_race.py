@@ -26,8 +26,10 @@ from harness.procedures.rules.catalogue import OTHERS_HEALTHY
 from harness.procedures.rules.printed import RuleCheck
 from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.transfer import request_transfer
+from harness.runner.unplanned_stops import StopDetector, TransferRecorder
 from harness.tape import Edit, Tape
 from tests.support.operations.operators import Operators
+from tests.support.operations.step_hooks import call_before_steps
 from tests.support.truth.routes import ROUTES, Scenario, measure
 
 pytestmark = pytest.mark.slow
@@ -204,7 +206,41 @@ def test_summary_names_no_member_if_only_steps_stop_them(lab, tmp_path, monkeypa
 def test_summary_names_member_that_checker_stopped(lab, tmp_path, monkeypatch):
     result = remove_first_node(Operators(lab, tmp_path, monkeypatch))
     warnings = [line for line in result.stdout.splitlines() if line.startswith("warning:")]
-    assert any(A in line.split() for line in warnings), result.stdout
+    assert any(A in line.split() and "leadership transfer" in line for line in warnings), result.stdout
+
+
+@pytest.mark.parametrize(
+    ("release", "source", "delay", "expected"),
+    [("v1.16.2", A, 1, True), ("v1.16.2", A, 20, False), ("v1.16.2", B, 1, False), ("v1.16.3", A, 1, False)],
+    ids=["right after transfer", "long after transfer", "other node", "fixed release"],
+)
+def test_restart_is_attributed_to_transfer_only_with_evidence(release, source, delay, expected):
+    with create_lab(release) as lab:
+        detector = StopDetector()
+
+        def watch(seconds):
+            for _ in range(seconds):
+                lab.sleep(1)
+                detector.observe(lab.view())
+
+        watch(10)
+        TransferRecorder(lab, detector).move_leadership(Database.SB, source)
+        watch(delay)
+        lab.inject(Fault(FaultKind.CRASH, (A,)))
+        watch(60)
+    assert [(stop.node, stop.follows_transfer) for stop in detector.stops] == [(A, expected)]
+
+
+def test_summary_does_not_mention_transfer_for_crashed_follower(lab, tmp_path, monkeypatch):
+    def crash_before_last_step(number, total, _title):
+        if number == total:
+            lab.inject(Fault(FaultKind.CRASH, (C,)))
+            lab.sleep(40)
+
+    call_before_steps(monkeypatch, crash_before_last_step)
+    result = remove_first_node(Operators(lab, tmp_path, monkeypatch))
+    (warning,) = (line for line in result.stdout.splitlines() if line.startswith("warning:") and C in line.split())
+    assert warning.endswith("restarted")
 
 
 @pytest.mark.parametrize("cause", ["container-restarted", "pod-deleted", "node-not-ready"])

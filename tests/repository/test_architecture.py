@@ -25,6 +25,9 @@ MAY_PRINT = ("harness.cli.app", "harness.cli.output", "harness.pytest_plugin")
 MAY_PRINT += ("harness.procedures.custom.python_procedure",)  # Redirects the output of user code to stderr.
 MAY_PRINT += ("harness.emulator.sandbox.inside",)  # These are separate programs, which a script calls.
 MAY_USE_RANDOM = ("harness.tape", "harness.emulator.sandbox.inside")  # The sandbox seeds it for users' programs.
+SHOW_WAIT_REASONS = ("harness.procedures.steps", "harness.procedures.rules", "harness.runner")
+MAY_SLEEP = ("harness.procedures.steps.waits", "harness.runner.session")
+MAY_SLEEP += ("harness.procedures.steps.manual",)  # The title of the step Sleep is its reason.
 IMPURE_MODULES = (
     *("asyncio", "logging", "multiprocessing", "os", "random", "secrets", "select", "selectors", "signal", "socket"),
     *("subprocess", "tempfile", "threading", "time"),
@@ -99,6 +102,12 @@ def nothing_below_prints(module: str, tree: ast.Module) -> Iterator[tuple[int, s
     for node in nodes(tree):
         if isinstance(node, ast.Attribute) and dotted(node) in ("sys.stdout", "sys.stderr"):
             yield node.lineno, f"uses {dotted(node)}"
+
+
+def waits_have_reasons(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
+    """Steps and guards sleep only through harness.procedures.steps.waits, so that the run displays the reason."""
+    if within(module, SHOW_WAIT_REASONS) and not within(module, MAY_SLEEP):
+        yield from ((line, "sleeps without a reason") for line, name in calls(tree) if name.endswith(".sleep"))
 
 
 def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
@@ -199,6 +208,7 @@ RULES: tuple[Rule, ...] = (
     fakes_are_alone,
     content_knows_no_executor,
     nothing_below_prints,
+    waits_have_reasons,
     private_names_stay_private,
     one_source_of_chance,
     fakes_are_pure,
@@ -301,6 +311,8 @@ VIOLATIONS = [
     (content_knows_no_executor, "harness.invariants.one_leader", "from harness.executors.ovsdb import OvsdbExecutor"),
     (nothing_below_prints, "harness.runner", "def f():\n    print('done')"),
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),
+    (waits_have_reasons, "harness.procedures.steps.raft", "executor.sleep(3)"),
+    (waits_have_reasons, "harness.runner.guards", "self._executor.sleep(3)"),
     (private_names_stay_private, "harness.lab", "from harness.executor import _helper"),
     (private_names_stay_private, "harness.lab", "from harness import executor\nexecutor._helper()"),
     (one_source_of_chance, "harness.rehearsal.worker_pool", "from random import Random"),

@@ -5,23 +5,27 @@ from __future__ import annotations
 import io
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 from rich.console import Console
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.cluster import ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.problems import Symptom
+from harness.cluster.runs.quorum import QuorumLog, QuorumSample
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Problem, RollNextPod, Step
+from harness.procedures.steps.waits import sleep_for
 from harness.report.run_live import LiveReporter, PlainReporter
-from harness.runner import Progress, run
+from harness.runner import Pace, Progress, run
+from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import healthy
@@ -161,3 +165,82 @@ def test_run_names_stopped_node_after_election(database: Database) -> None:
     assert address in last_line
     assert address in repeated
     assert repeated in map(str, problems)
+
+
+@pytest.mark.slow
+def test_replacement_shows_reason_whenever_time_passes(monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(SimulatedExecutor(ClusterSpec(spares=1, versions=V1_16_2))) as lab:
+        first, *_, spare = lab.spec.node_names()
+        lines: list[str] = []
+        reporter, reasons, check_file = PlainReporter(lines.append), [], lab.file_damage
+
+        def sample() -> None:
+            lines.append("")  # The heartbeat may print nothing.
+            reasons.append(read_heartbeat(reporter, lines))
+            lab.kube.clock.call_later(0.5, sample)
+
+        def check_file_slowly(database: Database, node: str) -> str | None:
+            lab.sleep(1)
+            return check_file(database, node)
+
+        monkeypatch.setattr(lab, "file_damage", check_file_slowly)
+        plan = guarded.replace(lab.view(), first, spare)
+        lab.kube.clock.call_later(0.25, sample)
+        run(lab, plan, watch=reporter, watch_action=reporter, pace=Pace(1))
+    assert all(reasons)
+    for subject in ("minReadySeconds", "leader checker", f"sb file on {first}"):
+        assert any(subject in reason for reason in reasons), subject
+
+
+def test_reason_of_outer_wait_returns_after_inner_wait() -> None:
+    @dataclass(frozen=True)
+    class _Nested(Slow):
+        def act(self, executor: Executor, view: ClusterView) -> None:
+            sleeps, end = iter([10]), executor.now() + 20
+
+            def is_done() -> bool:
+                for seconds in sleeps:
+                    sleep_for(executor, seconds, "the inner condition")
+                return executor.now() >= end
+
+            executor.wait(is_done, 60, CONDITION)
+
+    executor, lines, repeated = StubExecutor(healthy(3), still=True), [], []
+    reporter = PlainReporter(lines.append)
+    for seconds in (5, 15):
+        executor.at(seconds, lambda: repeated.append(read_heartbeat(reporter, lines)))
+    run(executor, Plan("guarded", "remove", None, None, (_Nested(()),)), watch=reporter, watch_action=reporter)
+    assert repeated == ["the inner condition", CONDITION]
+
+
+def test_heartbeat_says_waiting_only_with_reason() -> None:
+    lines: list[str] = []
+    reporter, step = PlainReporter(lines.append), Slow(())
+    kinds = [("started", ""), ("acting", CONDITION), ("done", ""), ("acting", CONDITION), ("acting", "")]
+    for kind, text in kinds:
+        reporter(Progress(kind, 1, 1, step, at=5.0, text=text))
+        reporter._repeat_step(20.0)
+    assert [line.split()[4] for line in lines] == ["started", "running", "waiting", "done", "waiting"]
+
+
+@pytest.mark.parametrize(("age", "expected"), [(2, "[nb 1 sb 1]"), (45, "[nb 1 sb 1, 45 s ago]")])
+def test_old_fault_tolerance_is_shown_with_its_age(age: int, expected: str) -> None:
+    lines, now = [], [100.0]
+    reporter = PlainReporter(lines.append, clock=lambda: now[0])
+    reporter.margins({"nb": 1, "sb": 1})
+    now[0] += age
+    reporter(Progress("done", 1, 1, Slow(()), at=5.0))
+    assert lines[0].endswith(expected)
+
+
+def test_fault_tolerance_is_unknown_while_no_server_can_be_queried(monkeypatch: pytest.MonkeyPatch) -> None:
+    executor, lines = StubExecutor(healthy(3), still=True), []
+    reporter, view, log = PlainReporter(lines.append), executor.view(), QuorumLog()
+    monkeypatch.setattr(executor, "watch_quorum", partial(log.open_reader, view.at))
+    session = MonitoredExecutor(executor, reporter.margins)
+    for is_observed in (True, False, True):
+        for database in Database:
+            log.add(QuorumSample(view.at, database, view.node_ips, frozenset(view.node_ips), is_observed=is_observed))
+        session.view()
+        reporter(Progress("done", 1, 1, Slow(()), at=5.0))
+    assert [line.rpartition("[")[2] for line in lines] == ["nb 1 sb 1]", "nb unknown sb unknown]", "nb 1 sb 1]"]

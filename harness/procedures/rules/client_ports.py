@@ -22,6 +22,7 @@ from harness.executor import Executor
 from harness.procedures.rules.base import Precondition, Problem
 from harness.procedures.rules.printed import EACH_POD, RuleCheck, find_serving_pods, format_test, in_pods_on
 from harness.procedures.steps import command_lines
+from harness.procedures.steps.waits import waiting_for
 from harness.procedures.steps.warnings import report_warning
 from harness.util.quoting import word
 
@@ -95,7 +96,8 @@ def probe_members(executor: Executor, view: ClusterView, *, skipped_address: str
     members = [node for node in list_serving_members(view) if node.address != skipped_address]
     if len(members) < 2:
         return ()
-    probes = executor.probe_client_ports(members)
+    with waiting_for("the check of the members' client ports"):
+        probes = executor.probe_client_ports(members)
     if all(probe.state is not PortState.BLOCKED for probe in probes):
         return probes
     # A server that has stopped since the view was taken refuses connections too, which is not the firewall's fault.

@@ -35,6 +35,7 @@ from harness.procedures.rules.printed import (
     format_test,
 )
 from harness.procedures.steps import command_lines
+from harness.procedures.steps.waits import waiting_for
 from harness.procedures.steps.warnings import report_warning
 
 RULE = Precondition(
@@ -132,7 +133,9 @@ def check_files(executor: Executor, view: ClusterView, pod: Pod, databases: Sequ
     # Check both files before failing, because a full disk damages both.
     for report in filter(is_member_report, reports):
         database, node = report.database, report.node
-        if error := executor.file_damage(database, node):
+        with waiting_for(f"the check of the {database} file on {node}"):
+            error = executor.file_damage(database, node)
+        if error:
             errors[database] = error
         elif error is None:
             cause = executor.last_file_check_error(database, node) or "the check did not finish"

@@ -169,7 +169,7 @@ class CompactLog(Step):
 
         timeout = extend_timeout(self.deadline, view.file_bytes(self.database) or 0)
         try:
-            return executor.wait(poll, timeout, self.title)
+            return executor.wait(poll, timeout, f"the members of {self.database} to be healthy and caught up")
         except WaitTimeout:
             raise WaitTimeout(f"{self.title}: {problem}", timeout, is_step=True) from None
 

@@ -33,9 +33,9 @@ from harness.procedures.steps.transfer import (
     free_lock,
     hand_over_before_stop,
     is_lock_stuck,
-    poll_for,
     request_transfer,
 )
+from harness.procedures.steps.waits import poll_for, sleep_for
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.
@@ -106,28 +106,30 @@ def _select_transfer(view: ClusterView, stopping: Collection[str], avoided: Coll
 
 def _await_leaders(executor: Executor, timeout: float) -> ClusterView | None:
     """Return a view in which both databases have a leader, or None after ``timeout`` seconds."""
-    for _ in poll_for(executor, timeout):
-        if len(find_leader_hosts(view := executor.view())) == len(DATABASES):
-            return view
+    with poll_for(executor, timeout, "nb and sb to have leaders") as polls:
+        for _ in polls:
+            if len(find_leader_hosts(view := executor.view())) == len(DATABASES):
+                return view
     return None
 
 
 def _await_former_leader(executor: Executor, node: str) -> None:
     """Wait until the member on ``node`` is back, if its transfer has made the leader checker end its container."""
     has_freed_lock = False
-    for _ in poll_for(executor, SETTLE_TIMEOUT):
-        view = executor.view()
-        # The member's node may be lost instead, and the runner's guards do not run during these polls.
-        if not has_freed_lock and is_lock_stuck(executor, view, northd.find_unresponsive_hosts(view)):
-            has_freed_lock = True  # Each attempt disconnects the clients.
-            if free_lock(executor, view):
-                follow_leaders(executor, view)
-        if is_sb_stalled_by_lists(view):
-            return  # The member may stay down, and the next transfer is urgent.
-        if (pod := view.central_pod(node)) is None or pod.terminating:
-            return
-        if pod.ready and all(pod.address in health.live_hosts(view, database) for database in DATABASES):
-            return
+    with poll_for(executor, SETTLE_TIMEOUT, f"the former leader on {node} to be a healthy member") as polls:
+        for _ in polls:
+            view = executor.view()
+            # The member's node may be lost instead, and the runner's guards do not run during these polls.
+            if not has_freed_lock and is_lock_stuck(executor, view, northd.find_unresponsive_hosts(view)):
+                has_freed_lock = True  # Each attempt disconnects the clients.
+                if free_lock(executor, view):
+                    follow_leaders(executor, view)
+            if is_sb_stalled_by_lists(view):
+                return  # The member may stay down, and the next transfer is urgent.
+            if (pod := view.central_pod(node)) is None or pod.terminating:
+                return
+            if pod.ready and all(pod.address in health.live_hosts(view, database) for database in DATABASES):
+                return
 
 
 def transfer_leadership_away(
@@ -170,7 +172,7 @@ def transfer_leadership_away(
                 return
             database = Database.NB  # The lock cannot follow the leader, so the leader has to move instead.
         if (delay := min(next_transfer_at[database], deadline) - executor.now()) > 0:
-            executor.sleep(delay)
+            sleep_for(executor, delay, "ovn-northd to reconnect before the next leadership transfer")
         if (started := executor.now()) >= deadline:
             break
         next_transfer_at[database] = started + _NORTHD_RECONNECT_TIME

@@ -33,6 +33,7 @@ from harness.procedures.steps.command_lines import (
     DaemonSetCommands,
     StepCommand,
 )
+from harness.procedures.steps.waits import sleep_for
 from harness.procedures.steps.warnings import report_warning
 from harness.util.quoting import clean, word
 
@@ -251,7 +252,7 @@ class ConfirmEnd(ConfirmAddresses):
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         report_file_problems(executor, view)
-        executor.sleep(PROPAGATION_DELAY)
+        sleep_for(executor, PROPAGATION_DELAY, "changes by other tools to become visible")
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         commands = [*super().commands(view)]

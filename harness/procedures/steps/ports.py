@@ -46,6 +46,7 @@ from harness.executor import Capability, Executor, Reply, RowAccess
 from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Step
+from harness.procedures.steps.waits import sleep_for
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, word
 
@@ -370,7 +371,7 @@ def _remove_with_retries(executor: Executor, access: RowAccess, view: ClusterVie
     assert leader is not None, "blocked() saw a leader in this view"
     for attempt in range(MAX_ATTEMPTS):
         if attempt:
-            executor.sleep(executor.timing.poll)
+            sleep_for(executor, executor.timing.poll, "the next attempt to check the ports")
             with suppress(WaitTimeout):
                 leader = executor.wait(lambda: executor.view().leader(Database.NB), LEADER_TIMEOUT, "a leader of nb")
         try:

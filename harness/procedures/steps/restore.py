@@ -33,6 +33,7 @@ from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step, require_node_arguments
 from harness.procedures.steps.command_lines import CommentedCommand, CommentKind, StepCommand
+from harness.procedures.steps.waits import sleep_for
 from harness.util.quoting import clean, quote_path, word
 
 _CONFLICT_ERRORS = ("constraint violation", "referential integrity violation")
@@ -327,7 +328,7 @@ class RestoreBackup(Step):
         """Check that the servers serve the restored rows. Return a remark on those that other clients overrode."""
         why = "the leader acknowledged the transaction"
         try:
-            executor.sleep(_READ_BACK_DELAY)
+            sleep_for(executor, _READ_BACK_DELAY, "the followers to apply the transaction")
             view = executor.view()
             served = _copy_rows(executor, view, self.database)
         except OvnswapError as error:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -14,10 +13,8 @@ from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leade
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules.files_intact import require_leader_files
+from harness.procedures.steps.waits import POLL_INTERVAL, poll_for, sleep_for, waiting_for
 from harness.procedures.steps.warnings import report_warning
-
-POLL_INTERVAL = 1.0
-"""The seconds between two polls. This is shorter than the executor's interval, because sb may be stalled meanwhile."""
 
 _HANDOVER_TIMEOUT = 45.0
 """The time for an instance to reconnect and take the lock, in seconds on the executor's clock.
@@ -32,20 +29,6 @@ It is below the 30 s of ``minReadySeconds``, because the caller may have to paus
 """
 
 _IS_PAUSE_DUE = ContextVar("is_pause_due", default=False)
-
-
-def poll_for(executor: Executor, seconds: float) -> Iterator[None]:
-    """Yield immediately, and then after each :data:`POLL_INTERVAL` until ``seconds`` have passed.
-
-    This does not use ``executor.wait``, because the runner requests its own transfers during a wait.
-    """
-    deadline = executor.now() + seconds
-    yield
-    for _ in range(math.ceil(seconds / POLL_INTERVAL)):  # Count the polls too, because lint runs on a frozen clock.
-        if executor.now() >= deadline:
-            return
-        executor.sleep(POLL_INTERVAL)
-        yield
 
 
 class Handover(Enum):
@@ -127,13 +110,14 @@ def _await_new_holder(executor: Executor, pods: Collection[Pod]) -> bool:
     If the holder cannot reach nb, also wait for the other instances, because a handover needs their connections.
     """
     holders: list[str] = []
-    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
-        replies = [_send(executor, pod, *northd.STATUS_COMMANDS).text for pod in pods]
-        holders = [text for text in replies if northd.ACTIVE_STATUS in text]
-        is_working = any(northd.NOT_CONNECTED not in text for text in holders)
-        is_searching_for_sb = any(text.rstrip().endswith(northd.NOT_CONNECTED) for text in replies)
-        if is_working or (holders and not is_searching_for_sb):
-            break
+    with poll_for(executor, _HANDOVER_TIMEOUT, "another ovn-northd to take the freed lock") as polls:
+        for _ in polls:
+            replies = [_send(executor, pod, *northd.STATUS_COMMANDS).text for pod in pods]
+            holders = [text for text in replies if northd.ACTIVE_STATUS in text]
+            is_working = any(northd.NOT_CONNECTED not in text for text in holders)
+            is_searching_for_sb = any(text.rstrip().endswith(northd.NOT_CONNECTED) for text in replies)
+            if is_working or (holders and not is_searching_for_sb):
+                break
     return bool(holders)
 
 
@@ -186,10 +170,11 @@ def hand_over_before_stop(executor: Executor, nodes: Collection[str]) -> bool:
 
     The next instance in the queue may lack a leader in its NODE_IPS, or may still be backing off.
     """
-    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
-        result = follow_leaders(executor, executor.view(), nodes)
-        if result is not Handover.PENDING:
-            break
+    with poll_for(executor, _HANDOVER_TIMEOUT, "an ovn-northd on another node to take the lock") as polls:
+        for _ in polls:
+            result = follow_leaders(executor, executor.view(), nodes)
+            if result is not Handover.PENDING:
+                break
     return result is Handover.DONE
 
 
@@ -198,11 +183,12 @@ def hand_over_northd_lock(executor: Executor) -> bool:
 
     A failure is not an error, because the handover only shortens a stall.
     """
-    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
-        view = executor.view()
-        result = _try_handover(executor, view, health.live_hosts(view, Database.NB), ())
-        if result is not Handover.PENDING:
-            break
+    with poll_for(executor, _HANDOVER_TIMEOUT, "an ovn-northd that lists every member to take the lock") as polls:
+        for _ in polls:
+            view = executor.view()
+            result = _try_handover(executor, view, health.live_hosts(view, Database.NB), ())
+            if result is not Handover.PENDING:
+                break
     return result is Handover.DONE
 
 
@@ -240,7 +226,7 @@ def postpone_slow_transfers() -> Iterator[None]:
 
 def send_transfer(executor: Executor, database: Database, node: str) -> None:
     """Ask the server on ``node`` to transfer leadership. Ignore a lost response, because callers check the result."""
-    with suppress(Inconclusive):
+    with suppress(Inconclusive), waiting_for(f"{node} to transfer the leadership of {database}"):
         executor.move_leadership(database, node)
 
 
@@ -319,13 +305,17 @@ def _watch_transfer(executor: Executor, view: ClusterView, node: str, *, min_sec
     if not min_seconds and not northd.has_incomplete_pods(view):
         return
     earliest_end = executor.now() + min_seconds
-    executor.sleep(POLL_INTERVAL)  # Let the election finish, and let each ovn-northd notice it.
-    for _ in poll_for(executor, _MAX_WATCH_TIME):
-        view = executor.view()
-        is_northd_settled = follow_leaders(executor, view) is not Handover.PENDING
-        is_checker_done = not min_seconds or (executor.now() >= earliest_end and not has_stale_label(view, node))
-        if is_northd_settled and is_checker_done:
-            return
+    sleep_for(executor, POLL_INTERVAL, "the election to finish, and each ovn-northd to notice it")
+    reason = (
+        f"the leader checker on {node} to notice the transfer" if min_seconds else "ovn-northd to follow the leaders"
+    )
+    with poll_for(executor, _MAX_WATCH_TIME, reason) as polls:
+        for _ in polls:
+            view = executor.view()
+            is_northd_settled = follow_leaders(executor, view) is not Handover.PENDING
+            is_checker_done = not min_seconds or (executor.now() >= earliest_end and not has_stale_label(view, node))
+            if is_northd_settled and is_checker_done:
+                return
 
 
 def has_stale_label(view: ClusterView, node: str) -> bool:
