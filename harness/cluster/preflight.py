@@ -42,6 +42,8 @@ class Advice(Enum):
     """The advice ends with a command that needs access to the cluster, and has no alternative."""
     OPEN_PORTS = auto()
     """Open ports in a firewall. No plan can do that, so an unfinished change would stop again."""
+    NONE = auto()
+    """A user's procedure has refused the change without a fix. Only its author knows one, so suggest nothing."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,6 +80,8 @@ def diagnose(
 
 def needs_remedy(check: Check) -> bool:
     """Return whether ``check`` needs a suggested fix. Warnings other than DRIFT already include their own."""
+    if check.advice is Advice.NONE:
+        return False
     return check.verdict == REFUSED or check.id == "DRIFT"
 
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.forecast import Forecast
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.custom.python_procedure import ProcedureError, PythonProcedure
 from harness.procedures.diagnosis import plan_checks
@@ -56,10 +56,8 @@ def generate_plan(
             raise
         return empty  # A procedure does not have to handle a cluster that the preflight checks reject.
     except OvnswapError as error:
-        declined = Check(
-            DECLINED_CHECK_ID, REFUSED, f"{procedure}: {error.seen}", error.why, error.todo or "fix the procedure"
-        )
-        return replace(empty, checks=(*cluster_checks, declined))
+        declined = Check(DECLINED_CHECK_ID, REFUSED, f"{procedure}: {error.seen}", error.why, error.todo)
+        return replace(empty, checks=(*cluster_checks, _keep_authors_fix(declined, reference)))
     with procedure.report_validation_errors():
         if (plan.verb, plan.old, plan.new) != (reference.verb, reference.old, reference.new):
             raise BadInput(f"it describes {_describe_plan(plan)}, but the request is {_describe_plan(reference)}")
@@ -93,12 +91,24 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
         membership = replace(Forecast.from_view(view), rollout=None)
         step_checks += check_quorum_forecast(forecast_steps(plan.steps, membership), accept_stall=True)
     checks: dict[tuple[str, str, str], Check] = {}
-    for check in (*_inherit_checks(reference, plan), *step_checks, *_inherit_checks(plan, plan)):
+    own_checks = [_keep_authors_fix(check, reference) for check in _inherit_checks(plan, plan)]
+    for check in (*_inherit_checks(reference, plan), *step_checks, *own_checks):
         checks.setdefault((check.id, check.verdict, check.seen), check)
     blocking = {check.id for check in checks.values() if check.verdict == REFUSED}
     return replace(
         plan, checks=tuple(check for check in checks.values() if check.verdict != OK or check.id not in blocking)
     )
+
+
+def _keep_authors_fix(check: Check, reference: Plan) -> Check:
+    """Keep the search for remedies from adding a fix to a refusal that the procedure's author wrote without one.
+
+    That search knows only ovnswap's own checks, which a procedure can also have copied from a guarded plan.
+    """
+    is_built_in = any(other.id == check.id for other in reference.checks)
+    if check.verdict != REFUSED or check.todo or is_built_in:
+        return check
+    return check.with_todo("", Advice.NONE)
 
 
 def _inherit_checks(source: Plan, plan: Plan) -> Iterator[Check]:
