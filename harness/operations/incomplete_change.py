@@ -16,7 +16,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import NeedsAccess, NothingToDo, OvnswapError
 from harness.operations import connection
 from harness.operations.custom.own_steps import find_author
-from harness.operations.history import SCRIPT_COMMAND, describe_run, is_script_running
+from harness.operations.history import SCRIPT_COMMAND, describe_run, is_script_running, rollback_request
 from harness.operations.unfinished_runs import RunState, classify_run, find_deleted_old_node, update_record
 from harness.procedures.advice.remedy import Remedy, describe_impasse
 from harness.procedures.advice.returning_members import compact_before_start
@@ -110,7 +110,28 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
     change = IncompleteChange(f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes)
     if obstacle is None:
         return change
+    if rollback and _is_new_node_lost(record, view) and _is_rollback_allowed(record, view, read_files):
+        # The run cannot resume without its new node, but the rollback does not need that node.
+        change = replace(change, fallback=f"ovnswap abort --rollback{option}")
     return replace(change, first=obstacle.text, commands=obstacle.commands, goes_on=False)
+
+
+def _is_new_node_lost(record: RunRecord, view: ClusterView) -> bool:
+    """Check whether the node that ``record`` adds is NotReady or deleted. A rollback is never reversed again."""
+    if record.back or record.verb not in (PlanVerb.ADD, PlanVerb.REPLACE):
+        return False
+    node = view.node(record.spare or record.node)
+    return node is None or not node.ready
+
+
+def _is_rollback_allowed(record: RunRecord, view: ClusterView, read_files: FileInspector) -> bool:
+    """Check whether the plan that rolls ``record`` back passes its preflight checks."""
+    try:
+        return not build_plan(rollback_request(record), view, read_files).refusals
+    except NothingToDo:
+        return True
+    except OvnswapError:
+        return False
 
 
 def _is_reversible(record: RunRecord, view: ClusterView) -> bool:

@@ -73,7 +73,9 @@ def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> li
         checks = check_deletion(view, nodes, executor.files, runs=runs, read_evidence=reader.read)
         if (change := unfinished_change(executor, view)) is not None and not change.is_reservation:
             seen = f"a change is in progress or unfinished: {change.seen}"
-            checks.append(Check(LOCK, REFUSED, seen, "it may still need the node, or be rolled back", change.command))
+            checks.append(
+                Check(LOCK, REFUSED, seen, "it may still need the node, or be rolled back", change.next_command)
+            )
         return checks
     if _are_unrelated(executor, request.names):
         return [report_no_member(name) for name in sorted(set(request.names))]
@@ -164,7 +166,9 @@ def _check_lock(executor: KubernetesExecutor, view: ClusterView, members: tuple[
             return Check(LOCK, OK, f"reserved for this stop by {holder.describe()}")
         return Check(LOCK, REFUSED, f"locked by {holder.describe()}", _OVERLAP, holder.release_advice)
     if (change := unfinished_change(executor, view)) is not None:
-        return Check(LOCK, REFUSED, f"a change is in progress or unfinished: {change.seen}", _OVERLAP, change.command)
+        return Check(
+            LOCK, REFUSED, f"a change is in progress or unfinished: {change.seen}", _OVERLAP, change.next_command
+        )
     return Check(LOCK, OK, "no change is in progress, and no other node is about to stop")
 
 

@@ -19,6 +19,7 @@ from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_DELAYED_
 from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote_evidence
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.steps import PauseRollout
+from harness.report.wording import format_remediation
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +92,7 @@ class IncompleteChange:
         commands: The commands that fix that problem.
         goes_on: Whether ``command`` could make progress now.
         release: The command that releases the lock, if this is only the reservation for a stop of ``nodes``.
+        fallback: The rollback command, if it works now and ``command`` does not because the new node is lost.
     """
 
     seen: str
@@ -102,10 +104,15 @@ class IncompleteChange:
     commands: tuple[str, ...] = ()
     goes_on: bool = True
     release: str = ""
+    fallback: str = ""
 
     @property
     def is_reservation(self) -> bool:
         return bool(self.release)
+
+    @property
+    def next_command(self) -> str:
+        return self.fallback or self.command
 
     def as_dict(self) -> dict[str, Any]:
         """Return the form for JSON output."""
@@ -182,9 +189,10 @@ def build_status_report(
             blockers = sorted(unresolved, key=lambda check: bool(check.hosts) and changed_hosts.issuperset(check.hosts))
         if blockers and not change.live:
             change = replace(change, first=blockers[0].todo, commands=blockers[0].commands)
-        change = _advise_pause_first(view, change)
+        change = _advise_pause_first(view, _advise_fallback(change))
         # All findings other than the blockers result from the incomplete change, so their fix is to finish it.
-        todo = "wait for the current run to finish" if change.live else f"finish the change: {change.command}"
+        action = "roll back" if change.fallback else "finish"
+        todo = "wait for the current run to finish" if change.live else f"{action} the change: {change.command}"
         findings = tuple(
             finding.with_fix(todo) if finding not in blockers and needs_remedy(finding) else finding
             for finding in findings
@@ -193,6 +201,15 @@ def build_status_report(
     is_settled = change is None and health.all_member_hosts(view) == set(view.node_ips)
     deferred = tuple(workload.name for workload in find_deferred(view)) if is_settled else ()
     return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies, deferred)
+
+
+def _advise_fallback(change: IncompleteChange) -> IncompleteChange:
+    """Return ``change`` with its fallback as the next command, and the repair of the new node as the alternative."""
+    if not change.fallback:
+        return change
+    advice, steps = format_remediation(change.first, change.commands)
+    alternative = (f"or keep the change: {advice}", *steps, f"then: {change.command}")
+    return replace(change, command=change.fallback, more=alternative, first="", commands=(), goes_on=True)
 
 
 def _advise_pause_first(view: ClusterView, change: IncompleteChange) -> IncompleteChange:

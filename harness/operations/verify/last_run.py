@@ -69,8 +69,10 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
 def _report_unfinished(record: RunRecord, change: IncompleteChange | None) -> Check:
     if change is not None and change.live:
         return Check(RUN, REFUSED, f"{describe_run(record)}: the run is in progress", todo=change.command)
-    # A restore that has not changed any data is closed instead of resumed.
-    todo = change.command if change is not None and record.verb == PlanVerb.RESTORE else resume_advice(record)
+    # A restore that has not changed any data is closed instead of resumed. A lost new node needs a rollback.
+    todo = resume_advice(record)
+    if change is not None and (record.verb == PlanVerb.RESTORE or change.fallback):
+        todo = change.next_command
     return Check(RUN, REFUSED, f"{describe_run(record)}: the run is unfinished", todo=todo)
 
 
