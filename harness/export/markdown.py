@@ -23,11 +23,16 @@ from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.steps import RollNextPod
 from harness.rehearsal.durations import estimate_durations
 from harness.report.layout import HELM_COMMAND
-from harness.report.plan_impact import CLUSTER_OPTIONS, describe_lasting_effects, format_workload_impact
+from harness.report.plan_impact import (
+    CLUSTER_OPTIONS,
+    describe_lasting_effects,
+    describe_manual_steps,
+    format_duration,
+    format_workload_impact,
+)
 from harness.report.plan_text import describe_hazards
 from harness.report.status_text import check_lines
 from harness.report.wording import LOWEST_TOLERANCE, TOLERANCE, format_lowest_tolerance, format_tolerance, subject
-from harness.util.durations import format_minutes
 from harness.util.markdown_text import escape_markdown, format_inline_code
 from harness.util.quoting import clean
 
@@ -52,6 +57,7 @@ def render_runbook(
     out += [f"- Procedure: {_format_prose(plan.procedure)}"]
     if plan.order:
         out.append(f"- Order: {_format_prose(plan.order)}")
+    out += [f"- Manual: {_format_prose(line)}" for line in describe_manual_steps(plan)]
     out += [f"- Note: {_format_note(note)}" for note in plan.notes]
     out += [f"- Note: {_format_prose(note)}" for note in describe_hazards(rows)]
     out += [f"- Check: {_format_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
@@ -191,7 +197,7 @@ def _impact_lines(
         pause = "The pause of writes was not measured."
         if stalls:
             pause = f"Writes pause for about {waits} (simulated; some runs and real clusters pause longer)."
-        yield f"The change takes about {format_minutes(times.total)}. {pause}"
+        yield f"The change takes about {format_duration(plan, times.total)}. {pause}"
     if rows:
         yield f"{LOWEST_TOLERANCE.capitalize()}: {format_lowest_tolerance(rows)}"
     yield from format_workload_impact(plan, view)

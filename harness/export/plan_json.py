@@ -28,6 +28,7 @@ def plan_data(
             "title": row.step.title,
             "commands": [str(command) for command in commands[number - 1]],
             "typedOn": find_step_location(row.step, commands[number - 1]) or None,
+            "manual": row.step.manual.describe() if row.step.manual else None,
             "doneWhen": row.step.done_when(view),
             "deadlineSeconds": row.step.deadline,
             "undo": undo[number - 1],

@@ -320,10 +320,8 @@ def _step_lines(
         yield f"# {title}" if phase is PlanPhase.CHECK else f"phase {numbers[0]} {shlex.quote(title)}"
         for number in numbers:
             row = rows[number - 1]
-            summary = (
-                f"{clean(row.step.title)}: takes {durations.format_step_duration(number)}, "
-                f"tolerates {format_tolerance(row)}"
-            )
+            takes = "manual step" if row.step.manual else f"takes {durations.format_step_duration(number, row.step)}"
+            summary = f"{clean(row.step.title)}: {takes}, tolerates {format_tolerance(row)}"
             if not row.is_safe_point:
                 summary += "; DO NOT STOP AFTER THIS STEP"
                 if rollbacks[number - 1].restores_members:

@@ -20,6 +20,8 @@ MAX_SIMULATED_MEMBERS = 9
 """The largest ovn-central cluster that is simulated. Larger ones would take too long."""
 MAX_SIMULATED_MIB = 2048
 """The largest database file for which a plan is timed. With a larger one, the simulation would take too long."""
+MANUAL_DURATION = "manual"
+"""The text that replaces the duration of a manual step in a table."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class Durations:
     """The results of a fault-free simulation of a plan.
 
     Attributes:
-        seconds: The duration of each completed step.
+        seconds: The duration of each completed step. It is 0 for a manual step, which takes as long as the operator.
         stop_reason: The reason why the simulation ended early.
         unavailable_reason: The reason why no durations are available.
         longest_stalls: The longest write stall in nb and in sb.
@@ -53,8 +55,10 @@ class Durations:
         """Whether ``total`` covers the whole plan."""
         return bool(self.seconds) and not self.stop_reason
 
-    def format_step_duration(self, number: int) -> str:
-        """Format the duration of step ``number`` for a table."""
+    def format_step_duration(self, number: int, step: Step) -> str:
+        """Format the duration of ``step``, which has the position ``number``, for a table."""
+        if step.manual:
+            return MANUAL_DURATION
         return format_clock_with_hours(self.seconds[number - 1]) if number <= len(self.seconds) else "-"
 
     def format_step_end(self, number: int) -> str:
@@ -111,7 +115,7 @@ def _simulate(plan: Plan, view: ClusterView) -> Durations:
                 # A real DaemonSet restarts pods on every node, but the simulation has only a few nodes. Use the step's
                 # own estimate instead of the simulated time.
                 elapsed = step.seconds(view, daemonset) if daemonset.current > nodes or _has_no_pods(step) else elapsed
-            seconds.append(elapsed)
+            seconds.append(0.0 if step.manual else elapsed)
 
     try:
         executor = SimulatedExecutor(spec, Tape(seed=None))

@@ -1,4 +1,4 @@
-"""Describe how a plan affects workloads, and which of its steps cannot be undone.
+"""Describe how a plan affects workloads, and which of its steps are manual or cannot be undone.
 
 Exported runbooks and the HTML report of a rehearsal both include these descriptions.
 """
@@ -15,6 +15,8 @@ from harness.procedures.steps import CONTROLLER, SetEnv, Step
 from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.report.switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.runner.runner import procedure_option
+from harness.util.durations import format_minutes
+from harness.util.phrases import count_noun
 
 CLUSTER_OPTIONS = "--backend kube --context NAME --allow-cluster UID"
 """Without these options, a printed command would use a simulated cluster."""
@@ -33,6 +35,19 @@ IRREVERSIBLE_STEPS: dict[type[Step], str] = {
 
 _RETIRING_STEPS = (steps.Drain, steps.StopMachine, steps.DeleteNode)
 """The steps after which the old node cannot run a member again."""
+
+
+def describe_manual_steps(plan: Plan) -> list[str]:
+    """Return one line for each step that a lab performs, but that the operator must perform on a real cluster."""
+    numbered = zip(plan.step_numbers, plan.steps, strict=True)
+    return [f"Step {number} ({step.title}): {step.manual.describe()}" for number, step in numbered if step.manual]
+
+
+def format_duration(plan: Plan, seconds: float) -> str:
+    """Format the time that ovnswap's part of ``plan`` takes, and count the manual steps, whose time is unknown."""
+    if manual_steps := [step for step in plan.steps if step.manual]:
+        return f"{format_minutes(seconds)} plus {count_noun(len(manual_steps), 'manual step')}"
+    return format_minutes(seconds)
 
 
 def describe_lasting_effects(plan: Plan) -> list[str]:

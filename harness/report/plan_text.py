@@ -26,6 +26,7 @@ from harness.procedures.steps import (
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.layout import WIDTH, align_columns, wrap_command, wrap_text
 from harness.report.plan_changes import Change, change_lines
+from harness.report.plan_impact import describe_manual_steps, format_duration
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.wording import (
@@ -35,7 +36,7 @@ from harness.report.wording import (
     format_margins,
     subject,
 )
-from harness.util.durations import format_clock_with_hours, format_minutes
+from harness.util.durations import format_clock_with_hours
 from harness.util.quoting import clean
 
 STEP_HEADINGS = ("#", "TOLERATES", "SAFE", "TAKES", "ENDS", "STEP")
@@ -180,7 +181,7 @@ def header_lines(
 
     ``details`` adds the checks that passed and the reason for the order of the steps.
     """
-    duration = f", {format_minutes(durations.total)}" if durations.is_complete else ""
+    duration = f", {format_duration(plan, durations.total)}" if durations.is_complete else ""
     procedure = "" if plan.procedure == ProcedureName.GUARDED else f", {plan.procedure} procedure"
     steps = format_count(len(rows), "step")
     if plan.reviewed is not None:
@@ -218,16 +219,24 @@ def header_lines(
             ]
     if plan.refusals and not details:
         return lines
-    for number, step in zip(plan.step_numbers, plan.steps, strict=True):
-        if isinstance(step, RunCommand):
-            label = "cleanup:" if step.cleanup else "runs:"
-            target = "" if step.use_run_cluster else " (in your shell's current context)"
-            lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
+    lines += _command_step_lines(plan)
+    for text in describe_manual_steps(plan):
+        lines += _labeled_lines("manual", text, "warning")
     for note in (*plan.notes, *describe_hazards(rows, plan.step_numbers)):
         lines += _labeled_lines("note", note)
     text = f"lowest fault tolerance: {format_lowest_tolerance(rows)}" if rows else ""
     if text and (details or NO_QUORUM in text):
         lines += _labeled_lines("worst", text, "alarm" if NO_QUORUM in text else "")
+    return lines
+
+
+def _command_step_lines(plan: Plan) -> list[StyledLine]:
+    lines = []
+    for number, step in zip(plan.step_numbers, plan.steps, strict=True):
+        if isinstance(step, RunCommand):
+            label = "cleanup:" if step.cleanup else "runs:"
+            target = "" if step.use_run_cluster else " (in your shell's current context)"
+            lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
     return lines
 
 
@@ -246,7 +255,7 @@ def _step_table(
             str(plan.to_step_number(number)),
             format_tolerance(row),
             "yes" if row.is_safe_point else "NO",
-            durations.format_step_duration(number),
+            durations.format_step_duration(number, row.step),
             durations.format_step_end(number),
             "",
         )

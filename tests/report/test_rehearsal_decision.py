@@ -12,13 +12,16 @@ import pytest
 from harness.cluster import Database
 from harness.invariants.liveness import WriteOutage
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps import RunCommand
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Stall
 from harness.report.page import render
 from harness.report.plan_changes import Change, change_lines, list_changes
-from harness.report.rehearsal.baseline import record_baseline
+from harness.report.rehearsal.baseline import Baseline, record_baseline
 from harness.report.rehearsal.decision import Decision, build_decision
+from harness.report.rehearsal.decision_text import decision_lines
+from harness.report.rehearsal.page import rehearsal_page
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, labeled, mentions, numbers_in
@@ -231,3 +234,41 @@ def test_duration_is_labeled_as_lab_time_if_original_cluster_has_no_estimate() -
     for original, is_lab_time in ((None, False), (without_new_node, True)):
         decision = build_decision(build_rehearsal(case=case), record_baseline(case, original))
         assert ("in the lab" in dict(decision.answers)["takes"]) == is_lab_time
+
+
+def render_with(baseline: Baseline) -> tuple[str, str]:
+    """Return the decision in the terminal, and the HTML report."""
+    rehearsal = build_rehearsal()
+    terminal = " ".join(" ".join(decision_lines(build_decision(rehearsal, baseline))).split())
+    return terminal, render(rehearsal_page(rehearsal, baseline, []))
+
+
+def read_decision(page: str) -> str:
+    return Reader(page.partition("<body>")[2].partition("Evidence</h2>")[0]).text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_manual_steps", [False, True])
+def test_decision_names_manual_steps_and_adds_them_to_duration(has_manual_steps: bool) -> None:
+    baseline = record_baseline(replace(CASE, request=replace(CASE.request, from_kubernetes=has_manual_steps)))
+    terminal, page = render_with(baseline)
+    for text in (terminal, read_decision(page)):
+        assert mentions(text, "plus your time for 3 manual steps", "drain ams-3", "60 minutes") == has_manual_steps
+    assert page.count('data-head="lab time">manual<') == 3 * has_manual_steps
+
+
+@pytest.mark.parametrize(("ovs", "is_affected"), [("3.3.5", True), ("3.3.8", False)])
+@pytest.mark.parametrize("source", ["view", "original"])
+def test_decision_repeats_warning_about_ovs_release(ovs: str, is_affected: bool, source: str) -> None:
+    baseline = build_baseline()
+    view = replace(baseline.view, versions=replace(baseline.view.versions, ovs=ovs))
+    terminal, page = render_with(replace(baseline, **{source: view}))
+    for text in (terminal, read_decision(page)):
+        assert mentions(text, f"OVS {ovs}", "lose acknowledged writes") == is_affected
+
+
+def test_page_shows_arguments_of_commands_as_text() -> None:
+    baseline = build_baseline()
+    command = RunCommand("mute", ("./mute.sh", "<b>`all`</b> & more"), timeout=45, cleanup=True)
+    _, page = render_with(replace(baseline, plan=replace(baseline.plan, steps=(*baseline.plan.steps, command))))
+    assert mentions(Reader(page).text, "./mute.sh '<b>`all`</b> & more'", "timeout 45 s", "after an abort")

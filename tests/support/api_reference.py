@@ -89,11 +89,16 @@ def format_summary(owner: object) -> str:
     return " ".join(parse_docstring(owner)[0].partition("\n\n")[0].split())
 
 
+def format_step(cls: type[steps.Step]) -> str:
+    item = f"- {format_signature(cls)}: {format_summary(cls)}"
+    return f"{item} **Manual:** {cls.manual.describe()}" if cls.manual else item
+
+
 def format_steps() -> str:
     parts = []
     for heading, names in STEP_GROUPS.items():
         classes = [getattr(steps, name) for name in names.split()]
-        parts += [f"## {heading}", "\n".join(f"- {format_signature(cls)}: {format_summary(cls)}" for cls in classes)]
+        parts += [f"## {heading}", "\n".join(map(format_step, classes))]
     return "\n\n".join(parts) + "\n"
 
 

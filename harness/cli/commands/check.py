@@ -20,7 +20,6 @@ from harness.cli.options.common import (
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.rehearsal.depth import Depth
-from harness.util.durations import format_minutes
 lazy from harness.cli.change_output import read_receipt
 lazy from harness.cli.inputs import kubeconfig
 lazy from harness.cli.inputs.cluster_source import ClusterSource
@@ -48,6 +47,7 @@ lazy from harness.procedures.planning.validation import SIMULATION
 lazy from harness.procedures.request import PlanRequest
 lazy from harness.rehearsal import receipt
 lazy from harness.rehearsal.durations import estimate_durations
+lazy from harness.report.plan_impact import format_duration
 lazy from harness.report.status_text import format_checklist, go_conditions
 lazy from harness.report.wording import LOWEST_TOLERANCE, format_lowest_tolerance
 
@@ -123,7 +123,7 @@ def _check(
         checks += [Check("PLAN", REFUSED, current_plan.seen, current_plan.why, current_plan.todo)]
     elif not current_plan.refusals:
         times = estimate_durations(current_plan, snapshot.view)
-        duration = f", about {format_minutes(times.total)}" if times.seconds else ""
+        duration = f", about {format_duration(current_plan, times.total)}" if times.seconds else ""
         tolerance = f"; {LOWEST_TOLERANCE}: {format_lowest_tolerance(current_plan.forecast(snapshot.view))}"
         checks += [Check("PLAN", OK, f"{len(current_plan.steps)} steps{duration}{tolerance}")]
     checks += (

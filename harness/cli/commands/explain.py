@@ -136,6 +136,8 @@ def _explain_step(step: type[Step]) -> Entry:
     prose, _, attributes = docstring.partition("\n\nAttributes:\n")
     summary, _, body = prose.partition("\n\n")
     details = [re.sub(r"(?m)^\* ", "- ", body), re.sub(r"(?m)^    (\w+): ", r"- `\1`: ", attributes), entry.details]
+    if step.manual:
+        details += ["### Manual step", f"Only a lab performs this step. {step.manual.describe()}"]
     if arguments := _list_arguments(step):
         details += ["### Arguments", "\n".join(arguments)]
     if guards := [f"- {rule.id}: {rule.statement}" for rule in RULES if step in rule.steps]:

@@ -251,7 +251,8 @@ recovery_options = combine_options(
 removal_options = click.option(
     "--from-kubernetes",
     is_flag=True,
-    help="After NODE has left both databases, also drain and stop it, and delete its chassis and Node object.",
+    help="After NODE has left both databases, wait for you to drain it, stop it and delete its Node object. "
+    "Also delete its chassis.",
 )
 """The option that also removes the node from Kubernetes."""
 

@@ -25,6 +25,7 @@ from harness.executor import Executor, Reply
 from harness.procedures.rules.base import Guard, Problem, find_problem
 from harness.procedures.steps.arguments import normalize_arguments
 from harness.procedures.steps.command_lines import StepCommand
+from harness.util.durations import format_minutes
 from harness.util.quoting import word
 
 _FORWARDING_MODULES = ("dataclasses", "copy")
@@ -70,6 +71,30 @@ class PlanPhase(Enum):
 
     def __init__(self, title: str, purpose: str) -> None:
         self.title, self.purpose = title, purpose
+
+
+MANUAL_ACTION_TIMEOUT = 3600.0
+"""The timeout, in seconds on the executor's clock, for a manual action by the operator."""
+
+
+@dataclass(frozen=True, slots=True)
+class ManualAction:
+    """The behavior of ``ovnswap apply`` at a step that a lab performs, but that is manual on a real cluster.
+
+    Attributes:
+        awaited: The state that ends the wait for the operator, or "" if the run stops because it cannot wait.
+        unverified: The part of the action that this state does not prove, or "".
+    """
+
+    awaited: str = ""
+    unverified: str = ""
+
+    def describe(self) -> str:
+        if not self.awaited:
+            return "ovnswap apply does not support this step, and stops there with an error."
+        timeout = format_minutes(MANUAL_ACTION_TIMEOUT)
+        wait = f"ovnswap apply waits up to {timeout} for you, and continues as soon as {self.awaited}."
+        return f"{wait} It cannot verify that {self.unverified}." if self.unverified else wait
 
 
 ResourceAccess = tuple[frozenset[str], frozenset[str]]
@@ -128,6 +153,8 @@ class Step:
     """The fixed phase of the step, or None to derive the phase from the neighboring steps."""
     on_node: ClassVar[bool] = False
     """Whether the commands run in a shell on the target node."""
+    manual: ClassVar[ManualAction | None] = None
+    """The behavior on a real cluster if only a lab performs the step, or None if ovnswap performs it everywhere."""
     only_if: ClassVar[str] = ""
     """The condition under which the operator runs the commands."""
     call: ClassVar[str] = ""

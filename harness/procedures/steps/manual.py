@@ -1,7 +1,7 @@
 """Steps that occur mainly in runbooks and in Kube-OVN's "OVN DB backup and recovery".
 
 They drain or delete nodes, delete individual pods and files, make a server leave, upgrade the chart, convert a file, or
-sleep. Each step only runs its command and adds no safety checks. Most of them are supported only in labs.
+sleep. Each step only runs its command and adds no safety checks. Those that set ``manual`` run only in labs.
 """
 
 from __future__ import annotations
@@ -17,12 +17,11 @@ from harness.cluster.installers import CHART_V1, find_installed_chart, format_up
 from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Capability, Executor, LabExecutor, Reply
 from harness.procedures.steps import command_lines, rollout_forecast
-from harness.procedures.steps.base import Removal, Step, require_node_arguments
+from harness.procedures.steps.base import ManualAction, Removal, Step, require_node_arguments
 from harness.procedures.steps.command_lines import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 
-"""A pod label that only the chart kube-ovn-v2 sets."""
 POD_DELETION_TIMEOUT = 120.0
 """The timeout, in seconds on the executor's clock, for a deleted pod to disappear. kubectl also waits for this."""
 
@@ -63,7 +62,7 @@ class Cordon(Step):
         return node is not None and node.unschedulable == self.unschedulable
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        require_node_commands(executor).cordon(self.node, self.unschedulable)
+        executor.cordon(self.node, self.unschedulable)
 
 
 def _unschedule(pod: Pod) -> Pod:
@@ -114,6 +113,7 @@ class Drain(Step):
     heading = "drain {0.node}"
     line = "kubectl drain {0.node} --ignore-daemonsets"
     done = "only DaemonSet pods remain on {0.node}"
+    manual = ManualAction()
 
     def undo(self, view: ClusterView) -> str:
         return f"kubectl uncordon {word(self.node)}"
@@ -141,6 +141,7 @@ class DeleteNode(Step):
     undone = "restart the kubelet on {0.node}, which registers the node again without its labels"
     line = "kubectl delete node {0.node}"
     done = "node {0.node} no longer exists"
+    manual = ManualAction()
 
     def satisfied(self, view: ClusterView) -> bool:
         return view.node(self.node) is None
@@ -213,6 +214,7 @@ class RestartRollout(Step):
     stored_as = ("RestartRollout", "kind", "workload", "restarts_members")
     heading = "restart {0.workload}"
     done = "every pod of {0.workload} is new and Ready"
+    manual = ManualAction()
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"kubectl rollout restart {word(f'{self.kind.lower()}/{self.workload}')} -n {word(view.namespace)}",)
@@ -277,6 +279,7 @@ class ConvertFile(Step):
     stored_as = ("ConvertFile", "database", "node", "directory")
     heading = "convert {0.database.file} on {0.node}"
     done = "{0.database.standalone} exists in the same directory"
+    manual = ManualAction()
     on_node = True
 
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:

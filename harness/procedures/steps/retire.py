@@ -18,12 +18,9 @@ from harness.procedures.rules import retire_non_member
 from harness.procedures.rules.base import Guard, Problem
 from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Goal, Step, require_node_arguments
+from harness.procedures.steps.base import MANUAL_ACTION_TIMEOUT, Goal, ManualAction, Step, require_node_arguments
 from harness.procedures.steps.manual import DeleteNode, Drain, require_node_commands
 from harness.util.quoting import clean, word
-
-MANUAL_ACTION_TIMEOUT = 3600.0
-"""The timeout, in seconds on the executor's clock, for a manual action by the operator."""
 
 LEFTOVER_PATHS = (
     *("/var/run/openvswitch", "/var/run/ovn", "/etc/origin/openvswitch", "/var/log/openvswitch", "/var/log/ovn"),
@@ -39,12 +36,17 @@ def _get_lab_commands(executor: Executor) -> LabExecutor | None:
 
 @dataclass(frozen=True)
 class DrainNode(Drain, Goal):
-    """Cordon and drain a node that has left both databases."""
+    """Cordon and drain a node that has left both databases.
+
+    ovnswap reads only Kube-OVN's pods, so it cannot see whether the drain has finished. It also skips this step if the
+    node is already cordoned. If a later step needs an empty node, run ``kubectl drain`` in a ``RunCommand`` instead.
+    """
 
     stored_as = ("DrainNode", "node", "address")
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
     line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and kubectl drain has finished"
+    manual = ManualAction("the node is cordoned or NotReady", unverified="the pods were evicted")
     impact = Step.impact  # The node no longer has a member, so quorum is not affected.
     guards = (retire_non_member.in_both_databases,)
 
@@ -56,7 +58,8 @@ class DrainNode(Drain, Goal):
             # Do not wait for the pods. A node that is down cannot stop them, and Kube-OVN's pods tolerate a cordon and
             # may return.
             return None
-        return f"{self.node} is not cordoned yet; please run: {self.commands(view)[0]}"
+        problem = f"{self.node} is not cordoned yet (the run continues after the cordon, even if pods remain)"
+        return f"{problem}; please run: {self.commands(view)[0]}"
 
 
 @dataclass(frozen=True)
@@ -74,6 +77,7 @@ class StopMachine(Goal):
     heading = "stop and clean {0.node}"
     done = "{0.node} is NotReady, and Kube-OVN's files are removed, except for the renamed databases"
     on_node = True
+    manual = ManualAction("the node is NotReady", unverified="the files were removed")
     guards = (retire_non_member.in_both_databases,)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
@@ -145,6 +149,7 @@ class ForgetNode(DeleteNode):
 
     stored_as = ("ForgetNode", "node", "address")
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
+    manual = ManualAction("the Node object is deleted")
     impact = Step.impact
     guards = (Guard(_check_kubelet_stopped), retire_non_member.in_both_databases)
 

@@ -23,7 +23,8 @@ from harness.rehearsal.single_run import RunSummary
 class Baseline:
     """A plan, the lab before its first step, and the result and the timeline of its simulated run without faults.
 
-    ``estimate`` has the durations that ``ovnswap plan`` prints for the cluster that the lab was modeled on.
+    ``estimate`` has the durations that ``ovnswap plan`` prints for the cluster that the lab was modeled on, and
+    ``original`` is that cluster, if there is one.
     """
 
     plan: Plan
@@ -31,6 +32,12 @@ class Baseline:
     run: RunSummary
     recording: Recording
     estimate: Durations = UNKNOWN_DURATIONS
+    original: ClusterView | None = None
+
+    @property
+    def automatic_seconds(self) -> float:
+        """The total of :attr:`step_seconds` without the manual steps, which only a lab performs that quickly."""
+        return sum(seconds for number, seconds in self.step_seconds.items() if not self.plan.steps[number - 1].manual)
 
     @property
     def step_seconds(self) -> dict[int, float]:
@@ -49,7 +56,7 @@ def record_baseline(case: Case, original: ClusterView | None = None) -> Baseline
         view = lab.view()
         plan = build_plan(case.request, view, lab.files)
         estimate = estimate_durations(plan, view) if original is None else _estimate_original(case, original, lab.files)
-    return Baseline(plan, view, *single_run.run_recorded(case), estimate=estimate)
+    return Baseline(plan, view, *single_run.run_recorded(case), estimate=estimate, original=original)
 
 
 def _estimate_original(case: Case, original: ClusterView, inspect_files: FileInspector) -> Durations:

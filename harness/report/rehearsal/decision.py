@@ -13,9 +13,10 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import FIRST_ROUND, PASSED
 from harness.report.plan_changes import Change, list_changes
-from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_steps
+from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_steps, describe_manual_steps
 from harness.report.rehearsal.baseline import Baseline
 from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
+from harness.report.rehearsal.cluster_warnings import describe_cluster_warnings
 from harness.report.rehearsal.lab import list_omitted_remarks, list_release_remarks, list_uncopied_remarks
 from harness.report.rehearsal.risks import Risk, list_risks
 from harness.report.rehearsal.text import describe_gaps, describe_runs, find_worst_failure
@@ -39,8 +40,8 @@ class Decision:
         summary: The number of runs and their results.
         finding: A statement that the procedure caused no harm, or "" if the runs do not show that.
         cause: The cause of the worst failure, or "".
-        answers: The duration, the impact on pods, the rollback, and the scope and the limits of the test. Each is a
-            (label, text) pair.
+        answers: The duration, the manual steps, the impact on pods, the rollback, the scope and the limits of the test,
+            and the warnings. Each is a (label, text) pair.
     """
 
     verdict: str
@@ -57,9 +58,11 @@ def build_decision(rehearsal: Rehearsal, baseline: Baseline) -> Decision:
     failure = find_worst_failure(rehearsal)
     answers = [
         ("takes", _describe_duration(rehearsal, baseline)),
+        *(("manual", text) for text in describe_manual_steps(baseline.plan)),
         ("pods", " ".join(_list_pod_impacts(rehearsal, baseline))),
         ("rollback", " ".join(_describe_rollback(baseline))),
         *((remark.label, remark.text) for remark in _describe_test(rehearsal)),
+        *(("warning", text) for text in describe_cluster_warnings(baseline.original or baseline.view)),
     ]
     risks = list_risks(rehearsal)
     return Decision(
@@ -119,19 +122,20 @@ def _recommend(rehearsal: Rehearsal) -> str:
 
 
 def _describe_duration(rehearsal: Rehearsal, baseline: Baseline) -> str:
-    seconds = baseline.step_seconds
-    if len(seconds) < len(baseline.plan.steps):
+    if len(baseline.step_seconds) < len(baseline.plan.steps):
         return "Unknown, because the change did not finish even without a fault."
     pauses = rehearsal.case.pace * (len(baseline.plan.steps) - 1)
     if baseline.estimate.is_complete:
         text, caveat = f"About {format_minutes(baseline.estimate.total + pauses)}", "A real cluster can take longer."
     else:
-        text = f"About {format_minutes(sum(seconds.values()) + pauses)} in the lab"
+        text = f"About {format_minutes(baseline.automatic_seconds + pauses)} in the lab"
         caveat = "A real cluster can take much longer, especially with many nodes."
     if rehearsal.case.pace:
         text += f", including {format_seconds(rehearsal.case.pace)} between steps"
     if rehearsal.command_step_count:
         text += f", plus {count_noun(rehearsal.command_step_count, 'command step')}"
+    if manual_steps := [step for step in baseline.plan.steps if step.manual]:
+        text += f", plus your time for {count_noun(len(manual_steps), 'manual step')}"
     return f"{text}. {caveat}"
 
 

@@ -19,6 +19,7 @@ from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.steps import Backup, RunCommand, Step
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import PlannedFault
+from harness.rehearsal.durations import MANUAL_DURATION
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
 from harness.rehearsal.statistics import WORST_FIRST, CellResults, WorstValue
@@ -446,6 +447,8 @@ def _build_plan_section(rehearsal: Rehearsal, baseline: Baseline) -> PageSection
     for index, (forecast, cells) in enumerate(zip(plan.forecast(view), step_rows(rehearsal, plan.steps), strict=True)):
         number, tried, title = cells
         takes = format_clock_with_hours(seconds[index + 1]) if index + 1 in seconds else "-"
+        if forecast.step.manual:
+            takes = MANUAL_DURATION
         rows.append((number, title, takes, format_tolerance(forecast), tried))
     table = Table("Steps of the plan", _HEADINGS, tuple(rows), note=_LEGEND)
     points = [f"The plan has {count_noun(len(plan.steps), 'step')}."]
@@ -453,7 +456,32 @@ def _build_plan_section(rehearsal: Rehearsal, baseline: Baseline) -> PageSection
     if plan.author == ProcedureName.GUARDED:
         # The lab may have fewer nodes than the real cluster, so do not give their number.
         points += format_workload_impact(plan, view, counts_nodes=False)
-    return PageSection("Plan", points=tuple(map(clean, points)), tables=(table,))
+    commands = _build_commands_table(plan)
+    return PageSection(
+        "Plan", points=tuple(map(clean, points)), tables=(table, commands) if commands.rows else (table,)
+    )
+
+
+def _build_commands_table(plan: Plan) -> Table:
+    """Return the team's own commands with their arguments, which a reviewer must check because no lab runs them."""
+    rows = tuple(
+        (str(number), clean(step.title), clean(step.command_line), _describe_command_options(step))
+        for number, step in enumerate(plan.steps, 1)
+        if isinstance(step, RunCommand)
+    )
+    note = "The rehearsal did not execute these programs. They run on the operator's machine, without a shell."
+    return Table("Commands of the procedure", ("step", "title", "command", "options"), rows, note=note)
+
+
+def _describe_command_options(step: RunCommand) -> str:
+    options = [f"timeout {step.timeout:g} s"]
+    if step.until_success:
+        options.append("repeated until it succeeds")
+    if step.cleanup:
+        options.append("also runs after an abort")
+    if not step.use_run_cluster:
+        options.append("uses the operator's current context")
+    return ", ".join(options)
 
 
 def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
