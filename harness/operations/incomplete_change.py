@@ -110,10 +110,17 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
     change = IncompleteChange(f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes)
     if obstacle is None:
         return change
-    if rollback and _is_new_node_lost(record, view) and _is_rollback_allowed(record, view, read_files):
-        # The run cannot resume without its new node, but the rollback does not need that node.
-        change = replace(change, fallback=f"ovnswap abort --rollback{option}")
-    return replace(change, first=obstacle.text, commands=obstacle.commands, goes_on=False)
+    fallback = _find_fallback(record, view, read_files)
+    return replace(change, first=obstacle.text, commands=obstacle.commands, goes_on=False, fallback=fallback)
+
+
+def _find_fallback(record: RunRecord, view: ClusterView, read_files: FileInspector) -> str:
+    """Return the rollback command if the run has lost its new node and a rollback works without it, or else ""."""
+    if not (_is_new_node_lost(record, view) and _is_reversible(record, view)):
+        return ""
+    if not _is_rollback_allowed(record, view, read_files):
+        return ""
+    return f"ovnswap abort --rollback{procedure_option(find_author(record))}"
 
 
 def _is_new_node_lost(record: RunRecord, view: ClusterView) -> bool:
