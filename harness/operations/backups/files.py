@@ -6,6 +6,7 @@ The search of a directory accounts for every entry that is not a backup. It also
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
@@ -14,16 +15,18 @@ import tarfile
 import tempfile
 import zipfile
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from harness.cluster import DATABASES
 from harness.cluster.backups import backup_file
-from harness.cluster.backups.backup_file import OVSDB_MAGIC, decompress, detect_compression, read_beginning
+from harness.cluster.backups.backup_file import OVSDB_MAGIC, decompress, read_beginning
 from harness.cluster.backups.loading import diagnose_loading, list_stored_rows, read_records, require_ovsdb_tool
 from harness.cluster.backups.scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
-from harness.operations.backups.store import LOCK_FILE
+from harness.operations.backups.sidecars import is_sidecar
+from harness.operations.backups.store import LOCK_FILE, list_missing_files
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
 
@@ -31,7 +34,7 @@ _CHECK_ID = "BACKUP"
 _SKIPPED_ID = "SKIPPED"
 
 _BACKUP_NAME = re.compile(r"(?:ovn[ns]b_db\.db|.*ovn[ns]b_db.*\.backup)(?:\.(?:tar|tgz|gz|xz|zst|bz2|lz4|zip))*", re.S)
-"""The names that ovnswap and ``kubectl ko`` give to backups. Such a file must not be skipped if it is empty."""
+"""The names that ovnswap and ``kubectl ko`` give to backups. Such a file is never skipped."""
 
 EXTRACT_ADVICE = "extract it, verify the extracted files, and keep the archive outside the verified directory"
 
@@ -64,7 +67,7 @@ def verify_backups(path: Path) -> list[Check]:
     if not files:
         raise BadInput(f"no backups found in {path}", why="it contains no files", todo="pass the path of a backup")
     require_ovsdb_tool()
-    return [*map(_verify_backup, files), *skipped]
+    return [*map(_verify_found_file if path.is_dir() else _verify_backup, files), *skipped]
 
 
 def describe_partial_result(checks: Sequence[Check]) -> str:
@@ -74,6 +77,17 @@ def describe_partial_result(checks: Sequence[Check]) -> str:
         return ""
     verified = count_noun(len(checks) - skipped, "backup")
     return f"healthy as far as checked: {verified} verified, {count_noun(skipped, 'path')} skipped"
+
+
+def _verify_found_file(path: Path) -> Check:
+    """Verify a file that the search of a directory has selected. Without OVSDB content, it may have another purpose."""
+    with suppress(BadInput):  # The verification reports this error.
+        beginning = read_beginning(path) if path.is_file() else None
+        if beginning is not None and not beginning.startswith(OVSDB_MAGIC) and not is_archive(path.name, beginning):
+            seen = f"{path} is not an OVSDB file" if beginning else f"{path} is empty"
+            todo = "create a new backup, and delete this file. If it is not a backup, move it out of this directory"
+            return Check(_CHECK_ID, REFUSED, seen, "a failed backup job leaves such a file", todo)
+    return _verify_backup(path)
 
 
 def _verify_backup(path: Path) -> Check:
@@ -172,6 +186,7 @@ def find_backups(directory: Path) -> tuple[list[Path], dict[Path, str]]:
             # ovnswap and ovsdb-tool leave empty lock files next to the backups.
             if name != LOCK_FILE and not name.endswith(".~lock~"):
                 reasons[Path(parent, name)] = _find_skip_reason(Path(parent, name))
+        reasons |= dict.fromkeys(list_missing_files(Path(parent), names), "")
     backups = sorted(path for path, reason in reasons.items() if not reason)
     return backups, {path: reason for path, reason in sorted(reasons.items()) if reason}
 
@@ -194,39 +209,47 @@ def _find_skip_reason(path: Path) -> str:
     if _BACKUP_NAME.fullmatch(path.name):
         return ""
     try:
+        if not path.exists():  # The target of this link is lost.
+            return "a broken link" if is_sidecar(path.name, b"") else ""
         if not path.is_file():
             return "not a regular file"
         beginning = read_beginning(path)
         if is_archive(path.name, beginning):
-            return "" if _find_archived_backup(path) else "an archive without a backup"
+            # A zeroed tar file is a valid, empty archive. So is the output of tar if its input was missing.
+            is_empty = next(read_members(path), None) is None
+            return "" if is_empty or _find_archived_backup(path) else "an archive without a backup"
     except BadInput, OSError:
         return ""  # The verification reports this error.
-    if not beginning and detect_compression(path):
-        return ""  # A failed backup that was piped to gzip leaves such a file.
-    return _find_content_skip_reason(beginning)
+    return _find_content_skip_reason(path.name, beginning)
 
 
 def _find_archived_backup(path: Path) -> str:
     """Return the name of the first file in the archive ``path`` that may be or contain a backup, or ""."""
     for name, beginning in read_members(path):
-        is_named_like_backup = _BACKUP_NAME.fullmatch(name.rpartition("/")[2]) is not None
-        if is_named_like_backup or is_archive(name, beginning) or not _find_content_skip_reason(beginning):
+        file_name = name.rpartition("/")[2]
+        is_named_like_backup = _BACKUP_NAME.fullmatch(file_name) is not None
+        if is_named_like_backup or is_archive(name, beginning) or not _find_content_skip_reason(file_name, beginning):
             return name
     return ""
 
 
-def _find_content_skip_reason(beginning: bytes) -> str:
+def _find_content_skip_reason(file_name: str, beginning: bytes) -> str:
     if not beginning.startswith(OVSDB_MAGIC):
+        if not is_sidecar(file_name, beginning):
+            return ""
         return "not an OVSDB file" if beginning else "empty file"
     try:
-        _, first_record, rest = beginning.split(b"\n", 2)
+        record_header, first_record, rest = beginning.split(b"\n", 2)
         header = json.loads(first_record)
         name = header["name"]
     except ValueError, LookupError, TypeError, RecursionError:
         return ""  # The file is damaged, or it is a clustered file that starts with a large snapshot.
+    checksum = hashlib.sha1(first_record + b"\n", usedforsecurity=False).hexdigest()
+    if not record_header.endswith(checksum.encode()):
+        return ""  # The damage may have changed the name of the database.
     if name not in [database.schema for database in DATABASES]:
         return "a database other than nb and sb"
-    if "remote_addresses" in header and not rest:
+    if "remote_addresses" in header and not rest and is_sidecar(file_name, beginning):
         return "Raft header without data"
     return ""
 
@@ -256,8 +279,9 @@ def read_members(path: Path) -> Iterator[tuple[str, bytes]]:
 def _read_zip(path: Path) -> Iterator[tuple[str, bytes]]:
     with zipfile.ZipFile(path) as archive:
         for member in archive.infolist():
-            with archive.open(member) as file:
-                yield member.filename, file.read(_BEGINNING_BYTES)
+            if not member.is_dir():
+                with archive.open(member) as file:
+                    yield member.filename, file.read(_BEGINNING_BYTES)
 
 
 def _read_tar(path: Path) -> Iterator[tuple[str, bytes]]:

@@ -12,12 +12,13 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
 from harness.cluster import DATABASES, Database
+from harness.cluster.backups.backup_file import FORMAT_SUFFIXES
 from harness.errors import BadInput, Locked
 
 LOCK_FILE = ".lock"
@@ -88,6 +89,15 @@ def open_store(directory: Path) -> Iterator[BackupStore]:
             yield BackupStore(directory, Path(tempfile.mkdtemp(dir=incomplete)))
         finally:
             shutil.rmtree(incomplete, ignore_errors=True)
+
+
+def list_missing_files(directory: Path, names: Sequence[str]) -> list[Path]:
+    """Return the files that ``directory``, which contains ``names``, has lost if it is a backup of a store."""
+    if not _BACKUP_NAME.fullmatch(directory.name):
+        return []
+    # The user may have compressed the files.
+    present = {Path(name).stem if name.endswith(tuple(FORMAT_SUFFIXES)) else name for name in names}
+    return [directory / database.file for database in DATABASES if database.file not in present]
 
 
 def _has_only_database_files(path: Path) -> bool:

@@ -62,7 +62,7 @@ def test_verify_lists_every_skipped_path(tmp_path):
     write_backup(tmp_path / ".snapshot" / "north")
     (tmp_path / "latest").symlink_to(tmp_path)
     os.mkfifo(tmp_path / "pipe")
-    commands = """touch empty; tar czf all.tgz schema empty
+    commands = """touch done; tar czf all.tgz schema done
         ovsdb-tool create conf.db schema || exit
         ovsdb-tool join-cluster ovnnb_db.hdr OVN_Northbound tcp:127.0.0.1:1 tcp:127.0.0.1:2"""
     (tmp_path / "schema").write_text('{"name": "Open_vSwitch", "tables": {}}')
