@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-lazy from harness.cli.output import make_directory, print_message
+lazy from harness.cli.output import print_message
 lazy from harness.gate.controllers import campaign
 lazy from harness.gate.controllers.controller import Controller
 lazy from harness.gate.result import ControllerReport
 lazy from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
-lazy from harness.util.output_files import write_atomically
+lazy from harness.util.output_files import write_private
 
 
 def run_controller_gate(
@@ -18,11 +18,9 @@ def run_controller_gate(
 ) -> ControllerReport:
     """Test ``controller`` with the events ``names``. Create the log directory only if a run failed."""
     result = campaign.gate_controller(controller, names, settings, print_message)
-    if result.logs:
-        make_directory(settings.log_directory)
     for path, output in result.logs.items():
         try:
-            write_atomically(path, output)
+            write_private(path, output)
         except OSError as error:  # The verdict matters more than its logs.
             print_message(f"note: cannot write {path}: {error.strerror}")
     lines = (*result.lines, *format_uncopied(settings.spec))

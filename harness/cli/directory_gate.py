@@ -12,10 +12,11 @@ from harness.errors import BadInput, ExitCode, Inconclusive, OvnswapError
 from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
 from harness.util.timeout import STUCK_ADVICE, Stuck
-lazy from harness.cli.gate_output import REPORT_FILES, write_reports
+lazy from harness.cli.ending import finish
+lazy from harness.cli.gate_output import REPORT_FILES, list_report_writers, save_failures
 lazy from harness.cli.inputs.gate import load_job, supervise_gate
 lazy from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
-lazy from harness.cli.output import make_directory, print_message, write
+lazy from harness.cli.output import make_directory, print_message
 lazy from harness.cli.protected_files import check_different_files
 lazy from harness.gate.base_commit import BaseCommit, list_untracked_files, open_merge_base
 lazy from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
@@ -52,8 +53,7 @@ def gate_directory(arguments: Sequence[str], options: GateOptions, settings: Gat
         selection = _select_all(root, config) if base is None else _select_changed(root, config, base, options)
         _prepare_outputs(selection, options)
         result = _run_selection(root, selection, resolver, settings=settings, base=base, dask=options.dask)
-        _write_result(result, options)
-    return result.exit_code
+        return _finish_directory(result, options)
 
 
 def _select_all(root: Path, config: GateConfig) -> Selection:
@@ -133,16 +133,18 @@ def _gate_procedure(
         return results
 
 
-def _write_result(result: DirectoryResult, options: GateOptions) -> None:
-    write_reports(
-        result.results,
+def _finish_directory(result: DirectoryResult, options: GateOptions) -> ExitCode:
+    save_failures(result.results, options.report)
+    writers = list_report_writers(
         options,
         format_report=partial(format_directory_report, result),
         format_summary=partial(format_directory_summary, result),
         build_page=partial(build_directory_page, result),
     )
+    text = format_directory_report(result, options.form, details=options.details)
     # A short pass already has a fixed width.
     folds = options.form == "text" and (options.details or result.verdict != PASSED)
-    write(format_directory_report(result, options.form, details=options.details), options.path, folds=folds)
-    if options.path is not None or options.form not in ("text", "github"):
+    code = finish(result.exit_code, text, options.path, folds=folds, writers=writers)
+    if options.path is not None or options.report is not None or options.form not in ("text", "github"):
         print_message(format_overall_verdict(result))  # The log of a CI job must end with it in every format.
+    return code

@@ -1,12 +1,13 @@
-"""Write the report files and the job summary of ``ovnswap gate``."""
+"""Store the failed runs of ``ovnswap gate``, and write its report files and its job summary."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from harness.cli.replay_records import RECORDS_FILE, save_records
-from harness.errors import BadInput
+lazy from harness.cli.ending import ReportWriter
 lazy from harness.cli.options.gate import GateOptions
 lazy from harness.cli.output import print_message
 lazy from harness.gate.report.github import SUMMARY_LIMIT
@@ -28,29 +29,28 @@ def save_failures(results: Sequence[GateResult], report: Path | None) -> None:
     save_records([(run, build_replay_arguments(result, run.case)) for result, run in runs], report)
 
 
-def write_reports(
-    results: Sequence[GateResult],
+def list_report_writers(
     options: GateOptions,
     *,
     format_report: Callable[[str], str],
     format_summary: Callable[[int], str],
     build_page: Callable[[], Page],
-) -> None:
-    """Write the report files, and append as much to the job summary as its size limit allows.
+) -> list[ReportWriter]:
+    """Return the functions that write the report files and the job summary, if ``options`` select them.
 
     ``format_report`` receives an output format, and ``format_summary`` receives the maximum size in bytes.
     """
-    directory, job_summary = options.report, options.job_summary
-    save_failures(results, directory)
-    try:
-        if directory is not None:
-            for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):
-                write_atomically(directory / name, format_report(form).rstrip("\n") + "\n")
-            write_atomically(directory / "summary.md", format_summary(SUMMARY_LIMIT))
-            write_atomically(directory / "gate.html", render(build_page()))
-            print_message(f"report written to {directory}")
-        if job_summary is not None:
-            existing_size = job_summary.stat().st_size if job_summary.exists() else 0
-            append_text(job_summary, format_summary(SUMMARY_LIMIT - existing_size))
-    except OSError as error:
-        raise BadInput(f"cannot write {error.filename}: {error.strerror}", todo="choose another path") from None
+
+    def write_files(directory: Path) -> None:
+        for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):
+            write_atomically(directory / name, format_report(form).rstrip("\n") + "\n")
+        write_atomically(directory / "summary.md", format_summary(SUMMARY_LIMIT))
+        write_atomically(directory / "gate.html", render(build_page()))
+        print_message(f"report written to {directory}")
+
+    def append_summary(path: Path) -> None:
+        existing_size = path.stat().st_size if path.exists() else 0
+        append_text(path, format_summary(SUMMARY_LIMIT - existing_size))
+
+    outputs = ((write_files, options.report), (append_summary, options.job_summary))
+    return [partial(write, path) for write, path in outputs if path is not None]

@@ -6,9 +6,11 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from harness.cli.options.values import OptionGroup
+from harness.cli.replay_records import RECORDS_FILE, save_records
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.campaign import (
     MAX_TRACED_FAILURES,
@@ -22,6 +24,7 @@ from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean, escape_log_line
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
+lazy from harness.cli.ending import finish
 lazy from harness.cli.output import (
     ProgressPrinter,
     can_redraw,
@@ -30,9 +33,7 @@ lazy from harness.cli.output import (
     progress_console,
     status_line,
     write,
-    write_with_fallback,
 )
-lazy from harness.cli.replay_records import RECORDS_FILE, save_records
 lazy from harness.cluster.runs.recording import MarkKind, Recording
 lazy from harness.operations.replan import rehearsal_advice
 lazy from harness.procedures.plan import Plan
@@ -58,7 +59,13 @@ lazy from harness.report.rehearsal.text import (
     scope_lines,
     step_lines,
 )
+lazy from harness.util import limits
+lazy from harness.util.decoding import preview_text
+lazy from harness.util.files import read_bounded
 lazy from harness.util.output_files import write_atomically
+
+REPORT_FILES = ("report.txt", "report.html", RECORDS_FILE)
+RECEIPT_FILE = "receipt.json"
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +107,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         todo = "limit it with --depth quick or --runs N, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
     digest = campaign.check_plan(request)
-    make_directory(options.report, ("report.txt", "report.html", "receipt.json", RECORDS_FILE))
+    make_directory(options.report, (*REPORT_FILES, RECEIPT_FILE))
     watcher = _TerminalListener(request.deadline)
     cases = campaign.prepare_cases(request, watcher)
     print_message(
@@ -118,19 +125,11 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         _save_failures(rehearsal, options.report)
         stop.set_deadline(request.deadline)
         code = ExitCode.INTERRUPTED if stop.signal_received else _select_exit_code(rehearsal)
+        writers = [partial(_write_reports, rehearsal, options.report, baseline, origin)] if options.report else []
         if options.form == "json":
-            write_with_fallback(json_data.dump(rehearsal_data(rehearsal)), options.path)
-        else:
-            lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=options.details)
-            write_with_fallback("\n".join(lines), options.path, folds=options.details)
-        try:
-            _write_reports(rehearsal, options.report, baseline, origin)
-        except BadInput as error:
-            # No run failed, but the receipt was not saved. Fail, so that a script that needs the file stops.
-            if code is ExitCode.OK:
-                raise
-            print_message(f"note: {error.seen}")
-    return code
+            return finish(code, json_data.dump(rehearsal_data(rehearsal)), options.path, writers=writers)
+        lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=options.details)
+        return finish(code, "\n".join(lines), options.path, folds=options.details, writers=writers)
 
 
 def _save_failures(rehearsal: Rehearsal, report: Path | None) -> None:
@@ -245,14 +244,14 @@ def check_nodes(saved_plan: Plan, case: Case) -> None:
 # -- Report files --
 
 
-def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Baseline, origin: LabOrigin) -> None:
-    """Write report.txt, report.html and receipt.json to ``directory``, if one is given.
+def _write_reports(rehearsal: Rehearsal, directory: Path, baseline: Baseline, origin: LabOrigin) -> None:
+    """Write report.txt, report.html and receipt.json to ``directory``.
 
     The receipt is the rehearsal's result in the form that ``apply --require-rehearsal`` verifies. It is written last,
     so that a new receipt never accompanies an old report.
     """
-    if directory is None:
-        return
+    if rehearsal.verdict == receipt.FAILED:
+        _revoke_receipt(directory / RECEIPT_FILE, rehearsal.digest)
     fields = receipt.build_receipt(
         *(rehearsal.case, rehearsal.digest, rehearsal.tally, rehearsal.total, rehearsal.cells, rehearsal.stopped),
         faults=rehearsal.fault_names,
@@ -268,11 +267,20 @@ def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Basel
             recordings.append(single_run.run_recorded(failing.shortest_run.case)[1])
     lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=True)
     lines += ["", *step_lines(rehearsal, baseline.plan.steps)]
-    try:
-        write_atomically(directory / "report.txt", "\n".join(map(escape_log_line, lines)) + "\n")
-        page = rehearsal_page(rehearsal, baseline, recordings, origin)
-        write_atomically(directory / "report.html", render(page))
-        write_atomically(directory / "receipt.json", json_data.dump(fields) + "\n")
-    except OSError as error:
-        raise BadInput(f"cannot write to {directory}: {error.strerror}", todo="choose another directory") from None
+    write_atomically(directory / "report.txt", "\n".join(map(escape_log_line, lines)) + "\n")
+    write_atomically(directory / "report.html", render(rehearsal_page(rehearsal, baseline, recordings, origin)))
+    write_atomically(directory / RECEIPT_FILE, json_data.dump(fields) + "\n")
     print_message(f"receipt and reports written to {directory}")
+
+
+def _revoke_receipt(path: Path, digest: str) -> None:
+    """Delete the receipt ``path`` if it is for the failed plan ``digest``.
+
+    It would otherwise keep approving that plan if the new receipt cannot be written.
+    """
+    if not path.is_file():
+        return
+    with suppress(OSError, BadInput):
+        old_receipt = receipt.load(preview_text(read_bounded(path, limits.RECEIPT)), str(path))
+        if old_receipt.digest == digest:
+            path.unlink()

@@ -13,7 +13,7 @@ import re
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 from itertools import starmap
 from pathlib import Path
@@ -126,9 +126,6 @@ def _build_record(run: FinishedRun, arguments: ReplayArguments) -> ReplayRecord:
 def save_records(runs: Sequence[tuple[FinishedRun, ReplayArguments]], report: Path | None) -> None:
     """Store ``runs``, which start with the worst. If that fails, print a note, because the verdict is still valid."""
     if not runs:
-        if report is not None:  # The failures of an earlier report in this directory are outdated.
-            with suppress(OSError):
-                (report / RECORDS_FILE).unlink()
         return
     records: dict[str, Any] = {}
     for record in starmap(_build_record, runs):

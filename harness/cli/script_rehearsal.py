@@ -6,10 +6,10 @@ import os
 from dataclasses import replace
 
 from harness.errors import ExitCode
+lazy from harness.cli.ending import finish
 lazy from harness.cli.gate_output import save_failures
 lazy from harness.cli.inputs.gate import GateInput, supervise_gate
 lazy from harness.cli.options.budget import parse_duration
-lazy from harness.cli.output import write
 lazy from harness.cli.rehearsal_output import RehearseOptions
 lazy from harness.gate.report.json_data import gate_data
 lazy from harness.gate.report.text import format_gate_report
@@ -36,13 +36,12 @@ def rehearse_script(script: Script, case: Case, arguments: ReplayArguments, opti
     with supervise_gate(settings) as (supervised, stop):
         (result,) = GateInput([], _build_subject(script, case, arguments)).run_gate(supervised)
     save_failures([result], None)
+    code = ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[result.verdict]
     if options.form == "json":
         data = gate_data([result]) | serialize_releases(case.spec.versions) | serialize_uncopied(case.spec)
-        write(json_data.dump(data), options.path)
-    else:
-        lines = format_gate_report([result], details=options.details)
-        write("\n".join(lines), options.path, folds=options.details or result.verdict != PASSED)
-    return ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[result.verdict]
+        return finish(code, json_data.dump(data), options.path)
+    lines = format_gate_report([result], details=options.details)
+    return finish(code, "\n".join(lines), options.path, folds=options.details or result.verdict != PASSED)
 
 
 def _build_subject(script: Script, case: Case, arguments: ReplayArguments) -> Subject:

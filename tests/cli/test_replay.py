@@ -296,9 +296,3 @@ def test_state_directory_keeps_only_newest_runs(
     assert len(list((tmp_path / "state/ovnswap/replays").iterdir())) == kept
     assert replay_records.find_record("", None).id == newest
     assert "not found" in error_message(ovnswap("replay", oldest))
-
-
-def test_report_without_failure_drops_outdated_records() -> None:
-    store_run()
-    replay_records.save_records([], Path("out"))
-    assert not Path("out/replays.json").exists()

@@ -33,18 +33,14 @@ from harness.util.phrases import count_noun
 from harness.util.signals import stop_on_signals
 lazy from harness.cli.controller_gate import run_controller_gate
 lazy from harness.cli.directory_gate import gate_directory
-lazy from harness.cli.gate_output import REPORT_FILES, write_reports
+lazy from harness.cli.ending import ReportWriter, finish
+lazy from harness.cli.gate_output import REPORT_FILES, list_report_writers, save_failures
 lazy from harness.cli.inputs.files import is_existing_input
 lazy from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects, supervise_gate
 lazy from harness.cli.inputs.programs import read_file
+lazy from harness.cli.old_reports import delete_old_reports
 lazy from harness.cli.options.gate import GateOptions, OptionResolver, load_gate_config
-lazy from harness.cli.output import (
-    ProgressPrinter,
-    check_writable,
-    make_directory,
-    print_message,
-    write,
-)
+lazy from harness.cli.output import ProgressPrinter, check_writable, make_directory, print_message
 lazy from harness.cli.protected_files import check_not_protected
 lazy from harness.cluster.procedure_names import ProcedureName
 lazy from harness.emulator.stubs import use_stubs
@@ -78,6 +74,7 @@ lazy from harness.rehearsal.faults.catalogue import get_fault
 lazy from harness.report import json_data
 lazy from harness.runbooks import reader
 lazy from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
+lazy from harness.util.output_files import write_atomically
 lazy from harness.util.quoting import escape_log_line
 
 _SELECTION_OPTIONS = ("faults", "shard", "dask")
@@ -274,6 +271,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
     7 inconclusive (a timeout, no effective fault, a failure that did not repeat, or a change to the cluster that was
     not simulated), 130 interrupted.
     """
+    delete_old_reports(context.params["report"], REPORT_FILES)
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     check_writable(options.path)
     if options.job_summary is not None:
@@ -314,18 +312,17 @@ def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSett
     with supervise_gate(settings, options.dask) as (supervised, stop):
         for job in jobs:
             results += job.run(supervised)
-            if stop.signal_received:
+            # If the signal arrived between two jobs, the next one records it. Otherwise the reports would say "passed".
+            if any(result.is_interrupted for result in results):
                 break
     results = add_expired_approvals(results, pull_request)
-    _write_reports(results, [], options)
-    _print_results(results, options)
-    return ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)]
-
-
-def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
+    save_failures(results, options.report)
+    verdict = overall_verdict(results)
+    code = ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[verdict]
+    text = _format_results(results, [], options.form, details=options.details)
     # A short pass already has a fixed width.
-    folds = options.form == "text" and (options.details or overall_verdict(results) != PASSED)
-    write(_format_results(results, [], options.form, details=options.details), options.path, folds=folds)
+    folds = options.form == "text" and (options.details or verdict != PASSED)
+    return finish(code, text, options.path, folds=folds, writers=_list_writers(results, [], options))
 
 
 def _build_settings(options: GateOptions) -> GateSettings:
@@ -348,7 +345,7 @@ def _build_selection(options: GateOptions) -> CaseSelection:
     return CaseSelection(tuple(dict.fromkeys(names)), Shard() if options.shard is None else Shard.parse(options.shard))
 
 
-def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
+def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> ExitCode:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
     gate_options.reject_options("--controller", "accept_stall", "as_is", "mutants", "node", "strict", "verb")
     gate_options.reject_depth("--controller")
@@ -371,9 +368,8 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
         spec, gate_options.runs, gate_options.fault, budget, gate_options.jobs, options, logs
     )
     result = run_controller_gate(controller, events, trial)
-    _write_reports([], [result], gate_options)
-    write(_format_results([], [result], gate_options.form), gate_options.path)
-    return result.code
+    text = _format_results([], [result], gate_options.form)
+    return finish(result.code, text, gate_options.path, writers=_list_writers([], [result], gate_options))
 
 
 def _split_arguments(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str, ...], tuple[str, ...]]:
@@ -432,12 +428,19 @@ def run_mutation_tests(
                 scores.append(_score_mutants(subject, baseline, selected, stop))
             if stop.signal_received:
                 break
-    write(
-        json_data.dump(mutants_data(scores)) if options.form == "json" else "\n".join(format_mutation_scores(scores)),
-        options.path,
-    )
-    if stop.signal_received:
-        return ExitCode.INTERRUPTED
+    text, data = "\n".join(format_mutation_scores(scores)), json_data.dump(mutants_data(scores))
+
+    def write_files(directory: Path) -> None:
+        write_atomically(directory / "gate.txt", text + "\n")
+        write_atomically(directory / "gate.json", data)
+        print_message(f"report written to {directory}")
+
+    code = ExitCode.INTERRUPTED if stop.signal_received else _select_mutants_exit_code(scores)
+    writers = [] if options.report is None else [partial(write_files, options.report)]
+    return finish(code, data if options.form == "json" else text, options.path, writers=writers)
+
+
+def _select_mutants_exit_code(scores: Sequence[scoring.MutationScore]) -> ExitCode:
     if any(score.percent < scoring.MIN_SCORE_PERCENT for score in scores if not score.has_too_few_mutants):
         return ExitCode.FAILED
     return ExitCode.INCONCLUSIVE if any(score.has_too_few_mutants for score in scores) else ExitCode.OK
@@ -515,12 +518,11 @@ def _format_results(
     return "\n".join(lines if results else lines[1:] if lines[:1] == [""] else lines)
 
 
-def _write_reports(
+def _list_writers(
     results: Sequence[GateResult], program_runs: Sequence[ControllerReport], options: GateOptions
-) -> None:
+) -> list[ReportWriter]:
     program_lines = [line for program in program_runs for line in program.lines]
-    write_reports(
-        results,
+    return list_report_writers(
         options,
         format_report=partial(_format_results, results, program_runs),
         format_summary=partial(format_job_summary, results, programs=program_lines),

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
+from functools import wraps
 from pathlib import Path
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -43,9 +45,10 @@ lazy from harness.cli.inputs.runbooks import SelectedRunbook, select_procedure_a
 lazy from harness.cli.inputs.scripts import choose_script
 lazy from harness.cli.inputs.stated_cluster import list_stated_options, read_procedure_settings
 lazy from harness.cli.interrupts import START_TIME_KEY
+lazy from harness.cli.old_reports import delete_old_reports
 lazy from harness.cli.options.run_values import reconstruct_command
 lazy from harness.cli.options.values import is_option_set
-lazy from harness.cli.output import check_writable, print_message, write
+lazy from harness.cli.output import check_writable, print_message, write_with_fallback
 lazy from harness.cli.rehearsal_output import RehearseOptions, live_events
 lazy from harness.cli.script_rehearsal import rehearse_script
 lazy from harness.cluster import Versions
@@ -109,7 +112,22 @@ def rehearse() -> None:
     """
 
 
+def _deleting_old_reports(command: Callable[..., None]) -> Callable[..., None]:
+    """Return ``command``, preceded by the deletion of the reports that it will replace."""
+
+    @wraps(command)
+    def run(**params: Any) -> None:
+        options = RehearseOptions.from_params(params)
+        # The other modes write no reports. A single run often repeats a case from the existing one.
+        if not (options.is_one_run or params.get("check") or params.get("as_is")):
+            delete_old_reports(options.report, rehearsal_output.REPORT_FILES)
+        command(**params)
+
+    return run
+
+
 _options = combine_options(
+    _deleting_old_reports,
     files_argument,
     run_options,
     output_options("text", "json"),
@@ -510,7 +528,7 @@ def run_script(
 ) -> tuple[single_run.RunSummary, ExitCode]:
     """Run ``case`` with ``script``, and print its event log."""
     text, summary, code = script_run.run_script_once(script, case, replay_arguments, form)
-    write(text, path)
+    write_with_fallback(text, path)
     if code is ExitCode.FAILED:
         _report_ovs_bug(explain_ovs_bug(summary, lambda other: script.run(other, never).summary(other)))
     return summary, code
@@ -629,7 +647,7 @@ def run_once(
         **serialize_releases(case.spec.versions),
         **serialize_uncopied(case.spec),
     }
-    write(json_data.dump(fields) if form == "json" else "\n".join(event_log), path)
+    write_with_fallback(json_data.dump(fields) if form == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
     return summary
 
