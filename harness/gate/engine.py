@@ -29,6 +29,7 @@ from harness.gate.stages import (
     select_applicable_clusters,
     select_other_releases,
 )
+from harness.gate.stall_limit import add_stall_limit
 from harness.gate.subject import Subject
 from harness.invariants.base import find_violation_time
 from harness.procedures.custom.own_steps import list_commands
@@ -125,6 +126,8 @@ def _run_driver(
     result = runs.result(subject, driver.digest)
     result.step_changes, result.findings = difference.lines, difference.findings
     failures = [*map(driver.explain, _name_ovs_bugs(result.failures, driver.run_case, settings.should_stop))]
+    summaries = [summary for _, _, summary in runs.all_runs]
+    failures = [add_stall_limit(failure, summaries) for failure in failures]
     replayed = [_replay_on_real_servers(driver, failure) for failure in failures[: settings.max_real_replays]]
     result.failures = (*replayed, *failures[len(replayed) :])
     result.inherited_failures = tuple(map(driver.explain, result.inherited_failures))

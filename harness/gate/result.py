@@ -208,6 +208,8 @@ class GateResult:
     """Whether ``--runs`` shortened the list of cases."""
     has_missing_runs: bool = False
     """Whether a selected case or its run on the base has no result, for example after a timeout."""
+    has_lost_worker: bool = field(default=False, kw_only=True)
+    """Whether those results are missing because a worker process was killed."""
     coverage: tuple[int, int] = (0, 0)
     """The numbers of tested and of possible (fault kind, step) combinations. A fault without effect does not count."""
     execution_method: str = ""

@@ -33,6 +33,7 @@ class CaseSchedule:
         self._started: list[StageCase] = []
         self._alternatives: list[StageCase] = []
         """The single faults that the first round leaves out."""
+        self._corpus: Iterable[StageCase] = ()
         self.opening_count = 0
         self.combination_counts: dict[int, int] = {}
         """The number of (fault type, step) combinations for each cluster size, or 0 if it is not known yet."""
@@ -57,6 +58,7 @@ class CaseSchedule:
         cases = self._list_depth(list(self._settings.selection.shard.select(fault_free)))
         if (limit := self._settings.run_limit) is not None:
             cases = _take_first(cases, limit)
+        self._corpus = cases["corpus"]
         yield map(self._start, chain(opening, cases["calm"], cases["schedules"]))
         yield map(self._start, chain(cases["faults"], cases["corpus"], cases["pairs"]))
         # A second try on another node usually has an effect. Only the remaining combinations need all their cases.
@@ -65,6 +67,10 @@ class CaseSchedule:
                 yield map(self._start, retries)
         if not self.is_at_run_limit:
             self.ineffective_combinations = {case.combination for case in self._list_started_faults()} - covered
+
+    def generate_fault_free_corpus(self) -> Iterator[StageCase]:
+        """Return the known failures that need no fault. Call this after the first phase, instead of the others."""
+        return (self._start(case) for case in self._corpus if not case.case.planned_faults)
 
     def _list_depth(self, fault_free: Sequence[StageCase]) -> Mapping[str, Iterable[StageCase]]:
         """Return this shard's cases of each stage, except for the opening. They are generated when they are needed."""

@@ -115,6 +115,7 @@ class GateSettings:
         on_first_failure: A callback that receives the number and the result of the first failed run.
         checks_against_bash: Whether the first run of an interpreted script is repeated in real bash.
         pull_request: The settings for a changed or new procedure. Without them, every failure counts.
+        measures_longest_stall: Whether all cases without a fault run, even after a write stall has failed the gate.
     """
 
     depth: Depth = Depth.STANDARD
@@ -135,6 +136,7 @@ class GateSettings:
     other_profiles: tuple[Versions, ...] = ()
     checks_against_bash: bool = True
     pull_request: PullRequest | None = None
+    measures_longest_stall: bool = True
 
     @property
     def run_limit(self) -> int | None:

@@ -6,7 +6,7 @@ import hashlib
 import json
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from itertools import islice
 
@@ -27,17 +27,20 @@ from harness.gate.result import (
 from harness.gate.schedule import CaseSchedule
 from harness.gate.settings import GateSettings
 from harness.gate.stages import Combination, GateStage, StageCase
+from harness.gate.stall_limit import has_only_stalled
 from harness.gate.subject import Subject
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
 from harness.util.timeout import describe_timeout
 
 StageRun = tuple[str, ClusterVariant, RunSummary]
+RunCases = Callable[[Iterator[Case]], Iterable[RunSummary]]
 GateProgressCallback = Callable[[str, int, int], None]
 """A progress callback, called after each run with the stage name and the total numbers of runs and failures."""
 
@@ -75,6 +78,7 @@ class StageRunner:
         self._other_releases: tuple[OtherReleaseRun, ...] = ()
         self._unrepeatable_count = 0
         self._has_fault_free_failure = False
+        self._compared_failures: set[tuple[Verdict, str]] = set()
         self._base_differences: dict[Case, str] = {}
         """The reason why each failed run of a pull request is new, or "" if it is inherited."""
 
@@ -92,37 +96,44 @@ class StageRunner:
         """The runs that are neither exempt nor inherited."""
         return [run for run in self.counted_runs if not self._is_inherited(run)]
 
-    def run_cases(
-        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case] = ()
-    ) -> None:
+    def run_cases(self, run: RunCases, other_releases: Sequence[Case] = ()) -> None:
         """Execute all test cases with the function ``run``, and collect the results.
 
         ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
         The cases ``other_releases`` follow the fault-free phase, and cannot fail the gate.
         """
-        seen_failures = set()
         for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
-            summaries = iter(run(map(self._submit, phase)))
-            for summary in summaries:
-                self._add_result(summary)
-                if self._is_decided():
-                    if isinstance(summaries, Generator):
-                        summaries.close()  # Stop the workers.
-                    return
-                # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
-                if index > 0 and summary.has_failed and failure_key(summary) not in seen_failures:
-                    seen_failures.add(failure_key(summary))
-                    self._compare_with_base()
-            self._lost += [*self._pending, *islice(phase, 1)]  # After a timeout, `run` takes no further cases.
-            self._pending.clear()
-            self._compare_with_base()
-            if self._lost:
+            if not self._run_phase(run, phase, has_faults=index > 0):
+                return
+            if self._is_decided():
+                self._run_phase(run, self._schedule.generate_fault_free_corpus(), has_faults=False)
                 return
             if index == 0 and other_releases:
-                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
+                self._other_releases = tuple(map(OtherReleaseRun, _end_if_killed(run, iter(other_releases))))
+
+    def _run_phase(self, run: RunCases, phase: Iterator[StageCase], *, has_faults: bool) -> bool:
+        """Run the cases of ``phase``, and return whether all of them have a result."""
+        with closing(_end_if_killed(run, map(self._submit, phase))) as summaries:  # Closing stops the workers.
+            for summary in summaries:
+                self._add_result(summary)
+                if self._is_decided() and not self._needs_longest_stall():
+                    return False
+                # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
+                if has_faults and summary.has_failed and failure_key(summary) not in self._compared_failures:
+                    self._compared_failures.add(failure_key(summary))
+                    self._compare_with_base()
+        self._lost += [*self._pending, *islice(phase, 1)]  # After a timeout, `run` takes no further cases.
+        self._pending.clear()
+        self._compare_with_base()
+        return not self._lost
+
+    def _needs_longest_stall(self) -> bool:
+        """Return whether a higher stall limit would accept all failures. The report then states that limit."""
+        failed = _select_failed(self._runs)
+        return self._settings.measures_longest_stall and all(has_only_stalled(summary) for _, _, summary in failed)
 
     def _is_decided(self) -> bool:
-        """Return whether a fault-free failure makes the remaining cases pointless.
+        """Return whether a fault-free failure makes the cases with faults pointless.
 
         The opening always finishes, because it shows which releases and hazards are affected. So does the whole list
         of a pull request, because the reviewer must see all failures that an approval would accept.
@@ -134,11 +145,12 @@ class StageRunner:
         failed = [run for run in _select_failed(self.counted_runs) if run[2].case not in self._base_differences]
         if self._base is None or not failed:
             return
-        self._base_differences |= self._base.classify_failures(
-            [summary for _, _, summary in failed],
-            [summary for _, _, summary in self._runs],
-            self._settings.is_expired,
-        )
+        with suppress(WorkerKilled):
+            self._base_differences |= self._base.classify_failures(
+                [summary for _, _, summary in failed],
+                [summary for _, _, summary in self._runs],
+                self._settings.is_expired,
+            )
         for stage, variant, summary in failed:
             # Without the base's run, a slow runner would block a failure that a fast runner inherits.
             if summary.case not in self._base_differences:
@@ -216,9 +228,10 @@ class StageRunner:
         stage, _, summary = run
         if summary.has_failed and summary.case.planned_faults:
             with allow_interruption():
-                self._exemptions[stage, summary.case] = self._find_exemption(stage, summary)
+                reason = self._find_exemption(stage, summary)
             if self._settings.should_stop():  # The control run may be incomplete.
                 raise Halted
+            self._exemptions[stage, summary.case] = reason
 
     def _get_exemption(self, run: StageRun) -> str:
         stage, _, summary = run
@@ -293,6 +306,7 @@ class StageRunner:
             seconds=self._settings.clock() - self._started_at,
             incomplete_reason=self._describe_limit(),
             has_missing_runs=bool(self._lost),
+            has_lost_worker=bool(self._lost) and not self._settings.is_expired(),
             strict=self._settings.strict,
             depth=self._settings.depth,
             unrepeatable_runs=self._unrepeatable_count,
@@ -303,8 +317,18 @@ class StageRunner:
             skipped_steps=tuple(dict.fromkeys(step for skipped in takeovers for step in skipped)),
         )
         if self._base is not None:
-            self._base.add_comparison(result, counted)
+            try:
+                self._base.add_comparison(result, counted)
+            except WorkerKilled:
+                result.has_missing_runs = result.has_lost_worker = True
+                result.incomplete_reason = "a worker was lost during the runs of the base"
         return result
+
+
+def _end_if_killed(run: RunCases, cases: Iterator[Case]) -> Generator[RunSummary]:
+    """Yield the results of ``run``. A killed worker leaves cases undecided, but must not discard the other results."""
+    with suppress(WorkerKilled):
+        yield from run(cases)
 
 
 def build_empty_result(subject: Subject, settings: GateSettings, started_at: float) -> GateResult:

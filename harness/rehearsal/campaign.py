@@ -43,6 +43,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, Stall, fault_step_combinations
 from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
+from harness.util.phrases import count_noun
 from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.timeout import describe_timeout
 
@@ -54,11 +55,6 @@ SHRINK_SECONDS = 30.0
 """The seconds allowed for reducing failures to minimal cases, which cannot change the verdict."""
 QUICK_RUNS = 50
 """The number of runs at the depth ``quick``. The first round varies both the step and the fault type in each run."""
-MAX_CONTROL_RUNS = 300
-"""The limit on control runs, which test whether a failed run's fault also breaks an idle cluster.
-
-Once the limit is reached, further failures count against the procedure without that test.
-"""
 MIN_CONTROL_SECONDS = 2.0
 """The seconds allowed after a timeout for the control runs that are still outstanding."""
 MAX_PAIRS_PER_WORKER = 36_000
@@ -655,7 +651,8 @@ def _run_cases(
 
         try:
             for summary in worker_pool.run(cases.cases, request.workers, request.backend, stop, request.pool, lost):
-                if (evaluated := classifier.classify(summary)) is not None:
+                # A later run must not cover the step and fault type of an undecided run, so it waits too.
+                if not late and (evaluated := classifier.classify(summary)) is not None:
                     count(summary, evaluated)
                 else:
                     late.append(summary)
@@ -663,21 +660,21 @@ def _run_cases(
             killed = str(error)
         is_budget_spent = request.budget is not None and stop()
         stop.set_deadline(max(request.deadline or 0.0, time.monotonic() + MIN_CONTROL_SECONDS))
-        uncompared = 0
-        for summary in late:
-            evaluated = classifier.classify(summary)
-            if evaluated is None and is_budget_spent and not stop.signal_received:
-                continue  # The control run might exempt this failure, and a timeout must not decide the verdict.
-            uncompared += evaluated is None
-            count(summary, evaluated or classifier.confirm(summary))
+        undecided = 0
+        for index, summary in enumerate(late):
+            if (evaluated := classifier.classify(summary)) is None:
+                # A control run might exempt these failures, and the time of a stop must not decide the verdict.
+                undecided = sum(run.has_failed for run in late[index:])
+                break
+            count(summary, evaluated)
     reasons = []
     is_interrupted = stop.signal_received and tally.runs < cases.total
     if tally.runs < cases.total:
         timeout = describe_timeout(request.budget) if is_budget_spent else ""
         cause = INTERRUPTED if is_interrupted else killed or timeout
         reasons.append(_explain_missing_runs(cause, lost, missing=cases.total - tally.runs, total=cases.total))
-    if uncompared:
-        reasons.append(f"failures that count against the procedure because no control run was possible: {uncompared}")
+    if undecided:
+        reasons.append(f"not counted: {count_noun(undecided, 'failed run')} whose control runs did not finish")
     return "; ".join(reasons), is_interrupted
 
 
@@ -700,11 +697,11 @@ class _Classifier:
     def classify(self, summary: RunSummary) -> RunSummary | None:
         """Return the run's final summary, which is unchanged if the run did not fail.
 
-        Return None if the time or the limit on control runs is exhausted.
+        Return None if a signal or the timeout has left the failure undecided.
         """
         if not summary.has_failed:
             return summary
-        if self._stop() or self.controls.run_count >= MAX_CONTROL_RUNS:
+        if self._stop():
             return None
         with suppress(Halted), allow_interruption():
             evaluated = self.controls.attribute_failure(summary)
@@ -713,13 +710,6 @@ class _Classifier:
             confirmed = self.confirmations.confirm(summary)
             return summary if confirmed is summary else self.controls.attribute_failure(confirmed)
         return None
-
-    def confirm(self, failed: RunSummary) -> RunSummary:
-        """Confirm a failure for which no control run was possible, if time remains."""
-        if self._backend == "sim" and not self._stop():
-            with suppress(Halted), allow_interruption():
-                return self.confirmations.confirm(failed)
-        return failed
 
 
 def _check_determinism(

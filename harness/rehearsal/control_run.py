@@ -115,7 +115,6 @@ class Controls:
 
     def __init__(self, run: Callable[[Case], RunSummary] = single_run.run) -> None:
         self._run = run
-        self.run_count = 0
         self._cache: dict[tuple[ClusterSpec, str, Database | None], tuple[list[ControlRun], list[Case]]] = {}
         """The control runs that failed or lost quorum, and the pending ones, by the arguments that create them."""
         self._procedure_runs: dict[Case, RunSummary] = {}
@@ -271,7 +270,6 @@ class Controls:
         yield from [*failed]
         while pending:
             summary = self._run(pending[0])  # Keep the case queued until it finishes, so an interrupted run is retried.
-            self.run_count += 1
             del pending[0]
             # A run can pass without quorum, because the lab powers a lost node on again before the final check.
             if (summary.has_failed or summary.ends_without_quorum) and summary.moments:

@@ -24,7 +24,7 @@ from types import FrameType
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 import harness
-from harness.errors import BadInput, OvnswapError, WaitTimeout
+from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.merged_runs import Ending, KnownEndings
@@ -69,6 +69,8 @@ def is_cancelled() -> bool:
 
 class WorkerKilled(OvnswapError):
     """A local worker process was killed, and its work was lost."""
+
+    exit_code = ExitCode.INCONCLUSIVE
 
 
 class BoundedExecutor(Executor):

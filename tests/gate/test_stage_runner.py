@@ -9,6 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 
+from harness.cluster.problems import WRITE_STALL
+from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.exemptions import ExemptionCheck, find_pair_exemption, is_stuck_pair
 from harness.gate.report.github import format_job_summary
 from harness.gate.report.json_data import gate_data
@@ -19,11 +21,14 @@ from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
 from harness.gate.settings import CaseSelection, GateSettings
 from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
+from harness.gate.stall_limit import add_stall_limit
 from harness.gate.subject import built_in_subjects
+from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.signals import Halted
 from tests.support.gate import succeed
 from tests.support.messages import build_reasons, numbers_in
@@ -239,3 +244,54 @@ def test_sample_is_named_in_verdict_and_banner(settings: GateSettings, is_sample
     assert gate_data([result])["verdict"] == PASSED
     assert verdict_line(result).startswith("verdict: passed: ")
     assert ("sample" in verdict_line(result), "sample" in page.verdict, page.mark[0] != "good") == (is_sample,) * 3
+
+
+@pytest.mark.parametrize(("simulate", "verdict"), [(succeed, INCONCLUSIVE), (stall_at_first_steps, FAILED)])
+def test_killed_worker_keeps_finished_runs(simulate: Simulator, verdict: str) -> None:
+    def run(cases: Iterator[Case]) -> Iterator[RunSummary]:
+        for case in cases:
+            if case.planned_faults[:1] == (build_fault(4),):
+                raise WorkerKilled("killed")
+            yield simulate(case)
+
+    runner = StageRunner(STAGES, GateSettings(), lambda *_: None, 0.0)
+    runner.run_cases(run)
+    result = runner.result(SUBJECT, "")
+    assert (result.verdict, result.has_lost_worker) == (verdict, True)
+
+
+@pytest.mark.parametrize("simulate", [succeed, stall_at_first_steps])
+def test_gate_is_inconclusive_if_worker_of_base_is_killed(simulate: Simulator) -> None:
+    def run_base(*_: object) -> Iterator[tuple[Case, RunSummary]]:
+        raise WorkerKilled("killed")
+
+    settings = GateSettings().for_comparison()
+    runner = StageRunner(STAGES, settings, lambda *_: None, 0.0, base=BaseRuns(SUBJECT, SUBJECT, run_base, settings))
+    runner.run_cases(lambda cases: map(simulate, cases))
+    result = runner.result(SUBJECT, "")
+    assert (result.verdict, result.has_lost_worker) == (INCONCLUSIVE, True)
+
+
+@pytest.mark.parametrize(("seed", "has_failed"), [(17, True), (17, False), (99, True)])
+def test_suggested_stall_limit_covers_every_fault_free_case(seed: int, has_failed: bool) -> None:
+    """The default limit excludes ovn-northd's back-off, so a run that passes can have the longest stall."""
+
+    def simulate(case: Case) -> RunSummary:
+        run = replace(succeed(case), stalls=(1.0, 57.2 if case.seed == seed else 28.0))
+        if case.seed == 0 or (case.seed == seed and has_failed):
+            return replace(run, verdict=Verdict.STUCK, problems=(Violation("L2", "stall", symptom=WRITE_STALL),))
+        return run
+
+    corpus = replace(next(stage for stage in STAGES if stage.name == "corpus"), cases=generate_corpus)
+    stages = [corpus if stage.name == "corpus" else stage for stage in STAGES]
+    runner = StageRunner(stages, GateSettings(), lambda *_: None, 0.0)
+    runner.run_cases(lambda cases: map(simulate, cases))
+    runs = [run for _, _, run in runner.all_runs]
+    (failure,) = runner.result(SUBJECT, "").failures
+    assert numbers_in(add_stall_limit(failure, runs).shortest_run.explanation.fix)[-1] == 58
+    assert not any(run.case.planned_faults for run in runs)
+
+
+def generate_corpus() -> Iterator[StageCase]:
+    yield StageCase("corpus", SMALL, Case(REQUEST, planned_faults=(build_fault(1),)))
+    yield from generate_seeds("corpus", range(99, 100))

@@ -26,7 +26,7 @@ from harness.gate.subject import KUBECTL_SECONDS, Subject, UnusableBaseline
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.worker_pool import run_programs
+from harness.rehearsal.worker_pool import campaign
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.lint.rules import NOT_REACHED
 
@@ -102,9 +102,11 @@ class ScriptBaseline(BaseRunner):
         known = self._fault_free_runs
         missing = [case for case in cases if case not in known]
         yield from (known[case].summary(case) for case in cases if case in known)
-        for case, run in run_programs(self._script.run, missing, jobs, should_stop):
-            self._remember(case, run)
-            yield run.summary(case)
+        # A killed worker must raise, because a missing run would look like a case that the base cannot run.
+        for case, run in campaign(self._script.run, missing, jobs, should_stop, continue_after_error=False):
+            if run is not None and not run.stopped:
+                self._remember(case, run)
+                yield run.summary(case)
 
     def _run_without_faults(self, own: Case, should_stop: Callable[[], bool]) -> ScriptRun:
         run = self._fault_free_runs.get(own) or self._script.run(own, should_stop)

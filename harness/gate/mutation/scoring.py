@@ -344,9 +344,8 @@ class GateVerdict:
 def limit_settings(settings: GateSettings, run_limit: int) -> GateSettings:
     """Return the settings of ``ovnswap gate --depth full --runs RUN_LIMIT --jobs 1 --replays 0``."""
     # Only the full list has pairs of faults. The runs on other releases cannot change the verdict.
-    return replace(
-        settings, depth=Depth.FULL, budget=None, runs=run_limit, jobs=1, max_real_replays=0, other_profiles=()
-    )
+    settings = replace(settings, depth=Depth.FULL, budget=None, runs=run_limit, jobs=1, max_real_replays=0)
+    return replace(settings, other_profiles=(), measures_longest_stall=False)
 
 
 def gate_mutant(

@@ -227,6 +227,8 @@ def suggest_next_command(result: GateResult) -> str:
         return commands[0]
     elif result.errors:
         return f"next: ovnswap explain {result.errors[0].rule}"
+    elif result.has_lost_worker:
+        return "next: run the gate again; if the machine ran out of memory, lower --jobs"
     elif result.has_missing_runs:
         return "next: run the gate again with a higher --time-budget, or with more shards"
     return "next: use -v for details, or --report DIR for an HTML report"

@@ -7,6 +7,7 @@ These checks are not part of ``build_plan``, because a rehearsal must be able to
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
@@ -98,15 +99,17 @@ def _add_stall_check(plan: Plan, view: ClusterView, pace: Pace, max_stall: float
     The planner has already checked everything else against the real cluster, which is more exact than its copy.
     """
     with suppress(CannotSimulate):
-        outage = None if plan.refusals else simulate_plan(plan, view, pace, max_stall).outage
-        if outage is not None and outage.lost_quorum_at is None:
-            return replace(plan, checks=(*plan.checks, _refuse_stall(outage)))
+        result = None if plan.refusals else simulate_plan(plan, view, pace, max_stall)
+        if result is not None and result.outage is not None and result.outage.lost_quorum_at is None:
+            return replace(plan, checks=(*plan.checks, _refuse_stall(result.outage, result.longest_stall)))
     return plan
 
 
-def _refuse_stall(outage: WriteOutage) -> Check:
+def _refuse_stall(outage: WriteOutage, longest_stall: float) -> Check:
     seen = f"in the simulation, {outage.violation.text}"
-    todo = "if your applications tolerate a longer stall, pass --max-stall SECONDS, or set max-stall in ovnswap.toml"
+    # Unlike the default limit, a stated one includes ovn-northd's back-off, so it may have to exceed the outage.
+    option = f"--max-stall {math.ceil(longest_stall)}"
+    todo = f"if your applications tolerate a longer stall, pass at least {option}, or set max-stall in ovnswap.toml"
     return Check(SIMULATION, REFUSED, seen, "L2: new pods get no network while writes stall", todo)
 
 
@@ -171,7 +174,7 @@ def _check_simulation(
         return Check(SIMULATION, OK, f"a simulation without faults completed and kept quorum{stall if is_long else ''}")
     if result.outage.lost_quorum_at is not None:
         return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
-    refusal = _refuse_stall(result.outage)
+    refusal = _refuse_stall(result.outage, result.longest_stall)
     return replace(refusal, todo=f"{_suggest_fix(request)}; {refusal.todo}")
 
 
