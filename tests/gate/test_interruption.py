@@ -9,10 +9,13 @@ import sys
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import psutil
 import pytest
 
+from harness.errors import ExitCode
+from harness.gate.baselines.script import ScriptBaseline
 from harness.rehearsal import worker_pool
 from tests.support.cli import start_process
 
@@ -41,6 +44,13 @@ def _die_or_hang(number: int) -> int:
         os.kill(os.getpid(), signal.SIGKILL)
     threading.Event().wait()  # Simulate a long run that does not react to SIGTERM.
     return number
+
+
+def test_killed_worker_of_base_script_is_not_mistaken_for_case_without_result() -> None:
+    base = SimpleNamespace(_fault_free_runs={}, _script=SimpleNamespace(run=_die_or_hang))
+    with pytest.raises(worker_pool.WorkerKilled) as raised:
+        list(ScriptBaseline._run(base, [1], 2, worker_pool.never))
+    assert raised.value.exit_code is ExitCode.INCONCLUSIVE
 
 
 def test_killed_worker_raises_worker_killed_and_stops_pool() -> None:

@@ -230,7 +230,7 @@ _SELECTION_OPTIONS = ("faults", "shard", "dask")
     type=DIRECTORY,
     metavar="DIR",
     help="Write gate.txt, gate.html, gate.json, junit.xml, summary.md and replays.json to DIR, which is created "
-    "if needed.",
+    "if needed. With --mutants, write only gate.txt and gate.json.",
 )
 @click.option(
     "--summary",
