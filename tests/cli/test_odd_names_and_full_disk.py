@@ -160,13 +160,13 @@ def test_init_accepts_directory_with_odd_name(work: Path) -> None:
         ("plan", "remove", OLD_NODE, *TEXT, "-f", "new.json"),
         ("apply", "remove", OLD_NODE, *SIM, "--journal", "new.jsonl"),
         ("rehearse", "remove", OLD_NODE, *SIM, "--runs", "1", "--jobs", "1", "--report", "report"),
-        ("gate", "../bounce.sh", *QUICK_GATE, "--report", "report"),
+        ("gate", "../label.sh", *QUICK_GATE, "--report", "report"),
         ("lab", "--", "true"),
     ],
     ids=lambda command: f"{command[0]}-{len(command)}",
 )
 def test_full_disk_is_reported_and_leaves_no_broken_file(command: tuple[str, ...], work: Path) -> None:
-    (work / "bounce.sh").write_text(f"#!/bin/bash\n{HARMFUL}\n")
+    (work / "label.sh").write_text(f"#!/bin/bash\nkubectl label node {OLD_NODE} checked=yes\n")
     Path("old.txt").write_text("old")
 
     with full_disk():
@@ -175,7 +175,7 @@ def test_full_disk_is_reported_and_leaves_no_broken_file(command: tuple[str, ...
     assert result.exit_code in (ExitCode.USAGE, ExitCode.FAILED), result.output
     assert mentions(error_message(result), "cannot write", os.strerror(errno.EFBIG), "->")
     assert "None" not in error_message(result)
-    files = {path.name: path.read_text() for path in work.rglob("*") if path.is_file() and path.name != "bounce.sh"}
+    files = {path.name: path.read_text() for path in work.rglob("*") if path.is_file() and path.name != "label.sh"}
     assert files == {"old.txt": "old"}
 
 
