@@ -91,7 +91,7 @@ def confirm_step(question: str) -> bool:
     except click.Abort as abort:  # click raises this for both Ctrl-C and the end of input.
         if isinstance(abort.__context__, EOFError):
             return False
-        raise
+        raise KeyboardInterrupt from None  # The runner stops immediately only for this exception.
 
 
 def print_result(context: click.Context, result: ChangeResult, options: RunOptions) -> None:
@@ -109,7 +109,10 @@ def create_reporter(plan: Plan, control: RunControl, view: ClusterView, log: Pat
     if not can_redraw(console) or control.conditions.ask:  # A live display would overwrite prompts.
         return PlainReporter(print_message)
     completion_conditions = [step.done_when(view) for step in plan.steps]
-    return LiveReporter(console, plan, control, estimate_durations(plan, view).seconds, completion_conditions, str(log))
+    # A manual step has no usual duration, so the remaining time is unknown too.
+    first_manual = next((index for index, step in enumerate(plan.steps) if step.manual), len(plan.steps))
+    seconds = estimate_durations(plan, view).seconds[:first_manual]
+    return LiveReporter(console, plan, control, seconds, completion_conditions, str(log))
 
 
 def report_outcome(context: click.Context, outcome: RunOutcome, options: RunOptions) -> None:

@@ -6,12 +6,13 @@ from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.omitted_workers import count_omitted_pods
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
 from harness.cluster.running_releases import select_lab_versions
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, Interrupted, OvnswapError, WaitTimeout
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_guarded
+from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 from harness.procedures.switch_forecast import SwitchForecast, forecast_switch_restarts
 from harness.util.durations import format_clock_with_hours
@@ -75,17 +76,46 @@ RECOVERY_VERBS = ("repair", "readdress", "recover", "restore")
 def estimate_durations(plan: Plan, view: ClusterView) -> Durations:
     """Measure the duration of each step of ``plan`` in the simulator, and forecast its switch restarts.
 
-    The durations are unknown for a recovery, or a plan that failed its preflight checks. They are also unknown if the
-    simulator cannot reproduce the cluster's state, for example after an interrupted run.
+    The durations are unknown for a recovery, or a plan that failed its preflight checks. The rest of an interrupted
+    change gets the durations of the same steps in the whole change.
     """
     if plan.refusals:
         return UNKNOWN_DURATIONS
     view = count_omitted_pods(view)
-    return replace(_simulate(plan, view), switches=forecast_switch_restarts(plan.steps, view))
+    durations = _simulate(plan, view, build_matching_spec(plan, view))
+    if durations == UNKNOWN_DURATIONS and plan.verb in MEMBERSHIP_VERBS and is_guarded(plan.procedure):
+        durations = _simulate_whole_change(plan, view)
+    return replace(durations, switches=forecast_switch_restarts(plan.steps, view))
 
 
-def _simulate(plan: Plan, view: ClusterView) -> Durations:
-    spec = build_matching_spec(plan, view)
+def _simulate_whole_change(plan: Plan, view: ClusterView) -> Durations:
+    """Time the rest of a change, because the simulator cannot start from a partially applied one.
+
+    The stalls are those of the whole change. The result is unknown if ``plan`` has a step that the whole change lacks.
+    """
+    from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
+
+    if (spec := build_matching_spec(plan, view, is_before_change=True)) is None:
+        return UNKNOWN_DURATIONS
+    try:
+        lab = SimulatedExecutor(spec)
+        request = replace(PlanRequest.from_plan(plan), procedure=ProcedureName.GUARDED)
+        whole = plan.reviewed or build_plan(request, lab.view(), lab.files)
+    except OvnswapError, WaitTimeout:
+        return UNKNOWN_DURATIONS
+    durations = _simulate(whole, view, spec)
+    if not durations.is_complete:
+        return UNKNOWN_DURATIONS
+    # A new plan can order its steps differently. A title that repeats gets its longest duration.
+    seconds_by_title: dict[str, float] = {}
+    for step, seconds in zip(whole.steps, durations.seconds, strict=True):
+        seconds_by_title[step.title] = max(seconds, seconds_by_title.get(step.title, 0.0))
+    if any(step.title not in seconds_by_title for step in plan.steps):
+        return UNKNOWN_DURATIONS
+    return replace(durations, seconds=tuple(seconds_by_title[step.title] for step in plan.steps))
+
+
+def _simulate(plan: Plan, view: ClusterView, spec: ClusterSpec | None) -> Durations:
     if spec is None or plan.verb in RECOVERY_VERBS:
         return UNKNOWN_DURATIONS
     if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
@@ -155,12 +185,17 @@ def _has_no_pods(step: Step) -> bool:
     return isinstance(step, RestartOutdated) and step.workload in EXTRA_WORKLOADS
 
 
-def build_matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
+def build_matching_spec(plan: Plan, view: ClusterView, *, is_before_change: bool = False) -> ClusterSpec | None:
     """Build a lab specification with the members of ``view``, in NODE_IPS order, and the plan's target nodes.
 
+    With ``is_before_change``, the old node is a member and the new node is not, even if the change has started.
     Return None if there are no members or too many to simulate.
     """
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
+    if is_before_change and plan.old is not None:
+        hosts.add(plan.old.address)
+    if is_before_change and plan.new is not None:
+        hosts.discard(plan.new.address)
     members = [*(item for item in view.node_ips if item in hosts), *sorted(hosts - set(view.node_ips))]
     names = {node.address: node.name for node in view.nodes}
     new_targets = [target for target in (plan.old, plan.new) if target is not None and target.address not in hosts]
@@ -174,6 +209,6 @@ def build_matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
         election_timer_ms=view.election_timer_ms or 5000,
         sizes=database_sizes(view),
         nodes=tuple(nodes),
-        down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
+        down=tuple(name for name, host in nodes[: len(members)] if not is_before_change and health.is_down(view, host)),
     )
     return with_installation(spec, view)

@@ -18,7 +18,7 @@ from harness.operations.changes import AT_SAFE_POINT
 from harness.operations.history import rollback_request
 from harness.operations.unfinished_runs import resume_advice
 from harness.procedures.request import PlanRequest, build_plan
-from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
+from harness.rehearsal.durations import Durations, estimate_durations
 from harness.runner.write_probe import WriteProbe
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions, numbers_in
@@ -192,11 +192,20 @@ def test_repair_can_be_resumed_but_not_rolled_back() -> None:
         rollback_request(record)
 
 
-def test_duration_is_unknown_if_simulator_cannot_reproduce_partial_state(operators: Operators) -> None:
-    operators.killed_at("restart ovs-ovn", *REPLACE)  # Only the ovs-ovn pods still have to restart.
-    view = operators.lab.view()
-    plan = build_plan(PlanRequest("guarded", "replace", OLD, SPARE), view, operators.lab.files)
-    assert estimate_durations(plan, view) == UNKNOWN_DURATIONS
+@pytest.mark.parametrize("step", ["from sb", "restart ovs-ovn"])
+def test_rest_of_interrupted_change_has_duration_and_stalls(operators: Operators, step: str) -> None:
+    def estimate() -> Durations:
+        view = operators.lab.view()
+        plan = build_plan(PlanRequest("guarded", "replace", OLD, SPARE), view, operators.lab.files)
+        durations = estimate_durations(plan, view)
+        assert len(durations.seconds) == len(plan.steps)
+        return durations
+
+    whole = estimate()
+    operators.killed_at(step, *REPLACE)
+    rest = estimate()
+    assert 0 < rest.total < whole.total
+    assert rest.longest_stalls == pytest.approx(whole.longest_stalls, abs=1)
 
 
 def test_rollback_is_rejected_if_old_node_was_deleted() -> None:

@@ -178,3 +178,12 @@ def _with_damaged_storage(view):  # type: ignore[no-untyped-def]
     first = view.reports[0]
     broken = replace(first, status=replace(first.status, storage="I/O error: ovnnb_db.db: write failed"))
     return replace(view, reports=(broken, *view.reports[1:]))
+
+
+def test_interruption_of_step_prompt_reaches_runner_as_keyboard_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(_prompt: str) -> str:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("click.termui.visible_prompt_func", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        change_output.confirm_step("Continue?")

@@ -109,3 +109,27 @@ def test_guide_replaces_leader_and_prints_transfer_command(operators: Operators)
     assert result.exit_code == ExitCode.OK, result.output
     assert "  FIRST: " in result.stderr
     assert members(operators) == {SECOND, THIRD, SPARE}
+
+
+@pytest.mark.parametrize("is_leader_unlisted", [True, False])
+def test_guide_prints_transfer_command_when_operator_quits(
+    operators: Operators, monkeypatch: pytest.MonkeyPatch, is_leader_unlisted: bool
+) -> None:
+    lab = operators.lab
+
+    def has_new_node_taken_over() -> bool:
+        if (leader := lab.view().leader(Database.NB)) is not None and leader[0] != SPARE:
+            lab.move_leadership(Database.NB, leader[0])
+            lab.sleep(30)
+        return leader is not None and leader[0] == SPARE
+
+    def quit_after_join(*_arguments: object, **_options: object) -> str:
+        if SPARE not in members(operators):
+            return "r"
+        if is_leader_unlisted:
+            lab.wait(has_new_node_taken_over, 600, "the new node to be the leader")
+        return "q"
+
+    monkeypatch.setattr("click.prompt", quit_after_join)
+    result = operators.type("guide", *REPLACE)
+    assert ("  FIRST: " in result.stderr.rpartition("stopped; ")[2]) == is_leader_unlisted, result.output

@@ -242,6 +242,16 @@ class _Walkthrough:
             print_message(f"warning: {clean(unchecked)} -> {MANUAL_CHECK}")
         return next((f"{problem.seen} -> {problem.todo}" for problem in find_port_problems(view, probes)), "")
 
+    def _report_stop(self, number: int) -> None:
+        """Report what the operator must know when quitting at step ``number``."""
+        print_message("stopped; rerun the same command to resume")
+        if not self._safe_points[number - 1]:
+            print_message("warning: it is not safe to stop here -> resume without delay")
+        # A leader may have moved since the last check. A file would only show the earlier state again.
+        if self.locked is not None:
+            for line in _unlisted_leader_lines(self.read_cluster()[0]):
+                print_message(line)
+
     def _prompt_until_done(self, plan: Plan, number: int, step: Step) -> bool:
         """Prompt until the step is done or skipped. Return False if the operator quits."""
         view, files = self.read_cluster()
@@ -261,9 +271,7 @@ class _Walkthrough:
             except click.Abort:  # Raised on Ctrl-C or at the end of input.
                 answer = "q"
             if answer == "q":
-                print_message("stopped; rerun the same command to resume")
-                if not self._safe_points[number - 1]:
-                    print_message("warning: it is not safe to stop here -> resume without delay")
+                self._report_stop(number)
                 return False
             if answer == "s" or (step.unseen and not answer):
                 return True

@@ -498,7 +498,7 @@ collect() { # Print the body of the cluster file.
   common='kind metadata name namespace labels app spec containers initContainers image env value valueFrom status conditions type reason'
   workloads=$(get "$common app.kubernetes.io/managed-by app.kubernetes.io/instance annotations
     argocd.argoproj.io/instance argocd.argoproj.io/tracking-id helm.toolkit.fluxcd.io/name
-    meta.helm.sh/release-name meta.helm.sh/release-namespace chart-version
+    meta.helm.sh/release-name meta.helm.sh/release-namespace chart-version helm.sh/chart
     kustomize.toolkit.fluxcd.io/name generation replicas paused minReadySeconds template hostNetwork tolerations
     envFrom persistentVolumeClaim strategy updateStrategy rollingUpdate maxSurge maxUnavailable nodeSelector affinity nodeAffinity
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values

@@ -63,7 +63,7 @@ def is_lock_stuck(executor: Executor, view: ClusterView, unresponsive_hosts: Col
         return False
     if len(view.leaders(Database.SB)) > 1:
         return False  # Each leader has its own lock, and the servers of a second cluster only seem unresponsive.
-    unreachable = {report.node for report in view.reports if report.query_failed}
+    unreachable = {report.node for report in view.reports if report.has_exec_failed}
     is_waiting = False
     for pod in view.pods_of(CENTRAL):
         is_unresponsive = pod.address in unresponsive_hosts
