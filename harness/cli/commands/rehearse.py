@@ -223,7 +223,7 @@ _options = combine_options(
 @click.option(
     "--as-is",
     is_flag=True,
-    help="Run the script PLAN without analyzing it, in a sandbox with a simulated API server (see `ovnswap lab -h`).",
+    help="Run the script PLAN as written against a simulated cluster, without analyzing it or filling in its nodes.",
 )
 @click.option("--use-sandbox", is_flag=True, help="With --as-is, use real bash instead of the built-in interpreter.")
 @click.option(

@@ -259,7 +259,7 @@ helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name CriticalAddonsOnly 
 node.kubernetes.io/not-ready node.kubernetes.io/unreachable kube-ovn-monitor kube-ovn/role node-role.kubernetes.io/control-plane node-role.kubernetes.io/master kubernetes.io/os
 kubernetes.io/arch app app.kubernetes.io/managed-by app.kubernetes.io/part-of pod-template-hash controller-revision-hash
 ovn-nb-leader ovn-sb-leader etc origin var lib run log data opt
-hostpath-init host-run-ovn host-config-ovn host-log-ovn usr local sbin tls single True False TRUE FALSE
+hostpath-init host-run-ovn host-config-ovn host-log-ovn helm.sh/chart usr local sbin tls single True False TRUE FALSE
 NODE_IPS OVN_DB_IPS ENABLE_SSL OVN_CENTRAL_MODE DB_CLUSTER_ADDR DYNAMIC_PEERS OVN_VERSION_COMPATIBILITY POD_IP'
 
 # Each name always gets the same placeholder, and placeholders sort like the originals. Every string in an object counts
@@ -334,7 +334,7 @@ function strings(line, renaming,  part, n, i, key, inside, out, one) { # Record 
     } else if (key == "image" && !inside) one = "kube-ovn" release(one)
     else if (renaming) one = swap(one)
     else if (key == "nodeName" || (key == "name" && part[4] == "Node")) note(one, "node")
-    else if (inside) note(key ~ /^(pod-template|controller-revision)-hash$/ ? "" : one, "name")
+    else if (inside) { if (key !~ /^(pod-template|controller-revision)-hash$/ && one !~ /^kube-ovn-v2-v?[0-9.]+$/) note(one, "name") }
     else if (key == "name" && part[4] == "Pod" && part[i + 2] == "namespace") pods[one]
     else if (key ~ /[Pp]ath(Expr)?$|^value$/) note_parts(one)
     else if (key !~ impersonal) note(one, "name")

@@ -142,6 +142,13 @@ def test_reduced_message_keeps_its_meaning(message):
     assert interpret(reduced) == interpret(message)
 
 
+@pytest.mark.parametrize(("chart", "is_kept"), [("kube-ovn-v2-1.17.6", True), (f"{SECRET}-1.17.6", False)])
+def test_redact_keeps_version_of_public_chart_only(chart, is_kept):
+    labels = f'"labels":{{"helm.sh/chart":"{chart}"}}'
+    text = f'{HEADER}{{"kind":"DaemonSet","metadata":{{{labels}}}}}\n{END}'
+    assert (labels in redact(text, "input")) == is_kept
+
+
 def test_redacted_node_files_keep_gap_in_log():
     unchecked = NODE_FILES[: NODE_FILES.index("log: ")] + "log: gap in the Raft log: the file lacks entry 4\n"
     text = f"{MARKED}{unchecked}end of node files\n"
