@@ -185,6 +185,13 @@ def _has_no_pods(step: Step) -> bool:
     return isinstance(step, RestartOutdated) and step.workload in EXTRA_WORKLOADS
 
 
+def _undo_change(plan: Plan, hosts: set[str]) -> set[str]:
+    """Return the members' ``hosts`` as they were before the change of ``plan`` started."""
+    old = set() if plan.old is None else {plan.old.address}
+    new = set() if plan.new is None else {plan.new.address}
+    return (hosts | old) - new
+
+
 def build_matching_spec(plan: Plan, view: ClusterView, *, is_before_change: bool = False) -> ClusterSpec | None:
     """Build a lab specification with the members of ``view``, in NODE_IPS order, and the plan's target nodes.
 
@@ -192,10 +199,8 @@ def build_matching_spec(plan: Plan, view: ClusterView, *, is_before_change: bool
     Return None if there are no members or too many to simulate.
     """
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
-    if is_before_change and plan.old is not None:
-        hosts.add(plan.old.address)
-    if is_before_change and plan.new is not None:
-        hosts.discard(plan.new.address)
+    if is_before_change:
+        hosts = _undo_change(plan, hosts)
     members = [*(item for item in view.node_ips if item in hosts), *sorted(hosts - set(view.node_ips))]
     names = {node.address: node.name for node in view.nodes}
     new_targets = [target for target in (plan.old, plan.new) if target is not None and target.address not in hosts]
