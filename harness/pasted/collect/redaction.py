@@ -97,8 +97,8 @@ def _select_script_output(found: UnwrappedText, name: str) -> Iterator[str]:
             is_accepted = _HEADER.fullmatch(line) is not None
         elif index in collected or is_in_node_files:
             is_accepted = _is_redactable(line)
-            is_cut_off = index in last_lines and not END_MARKER.search(line)
-            if not is_accepted and is_cut_off:
+            is_truncated = index in last_lines and not END_MARKER.search(line)
+            if not is_accepted and is_truncated:
                 continue  # The file is truncated, so no command uses this incomplete line.
         elif TRAILER.search(line):
             continue
