@@ -20,10 +20,18 @@ NAMESPACE = "/api/v1/namespaces/kube-system"
 EVERYWHERE = "/apis/apps/v1/deployments"
 
 
+def report_stopped_server(socket, words: list[str]) -> None:
+    if "cluster/status" in " ".join(words):
+        socket.fail("container not running")
+    else:
+        socket.end()
+
+
 @pytest.fixture
 def server() -> Iterator[ApiServer]:
     with api_server() as running:
         fill(running)
+        running.exec = report_stopped_server
         yield running
 
 
@@ -119,8 +127,7 @@ def test_discovery_works_with_role_limited_to_one_namespace(
     assert any("/namespaces/kube-system/leases/" in path for _, path in server.requests)
 
 
-def test_status_reports_unsafe_if_no_server_responds(server: ApiServer, cluster_options: tuple[str, ...]) -> None:
-    server.exec = lambda socket, _words: socket.fail("container not running")
+def test_status_reports_unsafe_if_no_server_responds(cluster_options: tuple[str, ...]) -> None:
     result = ovnswap("status", *cluster_options)
     assert result.exit_code == ExitCode.OK
     assert result.stdout.startswith("NOT safe to work")

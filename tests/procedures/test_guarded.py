@@ -660,7 +660,9 @@ def test_pending_pod_of_drained_dead_node_does_not_block_its_replacement() -> No
 
 def test_note_gives_helm_values_to_update() -> None:
     cluster = healthy(3, 1).put_workload("ovn-central", managed_by="Helm")
-    automation, installer, *_, command = guarded.replace(cluster.view(), C, D).notes
+    automation, advice, command = guarded.replace(cluster.view(), C, D).notes
     assert mentions(command, "MASTER_NODES", "172.18.0.3", "172.18.0.4", "172.18.0.6")
-    assert guarded.replace(healthy(3, 1).view(), C, D).notes == (automation, installer)
+    same_automation, other_installer = guarded.replace(healthy(3, 1).view(), C, D).notes
+    assert same_automation == automation
+    assert all(mentions(note, "172.18.0.3,172.18.0.4,172.18.0.6", "172.18.0.5") for note in (advice, other_installer))
     assert mentions(automation, D)

@@ -33,6 +33,6 @@ def test_reporter_repeats_nothing_between_steps():
         reporter._repeat_step(20.0)
     assert [(line.split()[1], line.split()[4]) for line in lines] == [
         ("5.0", "started"),
-        ("25.0", "waiting"),
+        ("25.0", "running"),
         ("5.0", "done"),
     ]
