@@ -365,9 +365,10 @@ def _find_server_error(text: Text) -> tuple[InputLocation, str]:
         raise BadInput(problem, why=why, todo=todo, kind=InputProblem.COLLECTION_FAILED)
     if (logged := next((line.strip() for line in lines[:MAX_ERROR_SEARCH_LINES] if is_ovs_log_line(line)), "")) != "":
         why = f"it is a log, which shows past events instead of the current state: {logged[:120]}"
-        raise BadInput(problem, why=why, todo=PASTE_ADVICE)
+        raise BadInput(problem, why=why, todo=PASTE_ADVICE, kind=InputProblem.NO_INFORMATION)
     first = next((line.strip() for line in shown.split("\n") if line.strip()), "")
-    raise BadInput(problem, why=f"it starts with {first[:80]!r}" if first else "it is empty", todo=PASTE_ADVICE)
+    why = f"it starts with {first[:80]!r}" if first else "it is empty"
+    raise BadInput(problem, why=why, todo=PASTE_ADVICE, kind=InputProblem.NO_INFORMATION)
 
 
 # Checking that all inputs describe one cluster.

@@ -71,6 +71,7 @@ class InputProblem(Enum):
 
     CONFLICT = auto()
     COLLECTION_FAILED = auto()
+    NO_INFORMATION = auto()
 
 
 @dataclass(frozen=True, slots=True)

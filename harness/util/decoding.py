@@ -14,6 +14,7 @@ import webencodings
 from harness.errors import BadInput
 
 _SAVE_AS_UTF8 = "save the file as UTF-8; if it is an archive, extract it (tar xf, gunzip, unzip)"
+_REPLACE_DAMAGED = "if it is damaged, create it again or leave it out"
 _REPAIR_UTF16 = "delete any unreadable text, save the file as UTF-8, and then add that text again"
 _APPENDED_UTF8 = re.compile(rb"[a-z]{3} [ -~\r\n]{8}|[ -~]{3}[^\0]{0,8}\n\Z")
 """Matches words, or the end of a last line, in UTF-8. In UTF-16, each ASCII character has a zero byte next to it."""
@@ -95,7 +96,8 @@ def _decode(data: bytes, name: str) -> tuple[str, str]:
     if (position := text.find("\0")) >= 0:
         line = text.count("\n", 0, position) + 1
         why = "it may be a binary file, UTF-32, or UTF-16 without a byte order mark"
-        raise UndecodableFile(f"{name}:{line}: invalid NUL character", why=why, todo=_SAVE_AS_UTF8)
+        todo = f"{_SAVE_AS_UTF8}; {_REPLACE_DAMAGED}"
+        raise UndecodableFile(f"{name}:{line}: invalid NUL character", why=why, todo=todo)
     if encoding.name != "utf-8":
         _reject_appended_utf8(data, encoding.name, name)
     return text, encoding.name

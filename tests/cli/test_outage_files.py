@@ -39,6 +39,18 @@ def test_status_reads_log_with_nul_bytes_like_intact_log(incident):
     assert damaged == read_status(INFO[:50] + b"\n" + ERROR)
 
 
+def test_status_skips_truncated_file_but_not_log(incident):
+    (incident / "ovsdb-server-nb.log").write_bytes(INFO)
+    (incident / "later.txt").write_text((incident / "nb.txt").read_text()[:300])
+    result = ovnswap("status", str(incident))
+    assert "later.txt" in result.stderr
+    assert "ovsdb-server-nb.log" not in result.stderr
+    assert (
+        ovnswap("status", str(incident / "later.txt"), str(incident / "ovsdb-server-nb.log")).exit_code
+        == ExitCode.USAGE
+    )
+
+
 @pytest.mark.parametrize(
     ("name", "content"),
     [

@@ -28,7 +28,7 @@ lazy from harness.pasted.caveats import Unread
 lazy from harness.pasted.collect import collection_time
 lazy from harness.pasted.facts import gather_facts
 lazy from harness.pasted.reader import read_cluster
-lazy from harness.pasted.transcript import Text
+lazy from harness.pasted.transcript import InputProblem, Text
 lazy from harness.pasted.truncation import trim_truncated
 lazy from harness.procedures.recovery.missing_copies import CopyProblem
 lazy from harness.procedures.request import PlanRequest
@@ -126,10 +126,12 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         try:
             parsed = combine(texts)
         except BadInput as error:
-            damage = {} if whole else {text: failure for text in texts if (failure := _parse_error(text))}
+            failures = {} if whole else {text: failure for text in texts if (failure := _parse_error(text))}
+            # A log has no state of its own, but is not damaged.
+            damage = {text: item for text, item in failures.items() if item.kind is not InputProblem.NO_INFORMATION}
             # Skipping damaged files cannot help if none or all are damaged. If a file was unreadable, report that error
             # instead, because the file probably held the missing data.
-            if len(damage) in (0, len(texts)):
+            if not damage or len(failures) == len(texts):
                 raise (unreadable[0][1] if unreadable else error) from None
             parsed = combine([text for text in texts if text not in damage])
             unreadable += [(text.name, failure) for text, failure in damage.items()]

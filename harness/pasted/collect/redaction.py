@@ -86,7 +86,7 @@ def _select_script_output(found: UnwrappedText, name: str) -> Iterator[str]:
     collected = {index for item in found.collections for index in range(item.start, item.output_end)}
     headers = {collection.start for collection in found.collections}
     last_lines = {_find_last_line(lines, collection) for collection in found.collections}
-    is_in_node_files = False
+    is_in_node_files = is_in_list = False
     for index, line in enumerate(lines):
         is_in_node_files = is_in_node_files or line == f"$ {HEADING}"
         if not has_text(line):
@@ -96,7 +96,7 @@ def _select_script_output(found: UnwrappedText, name: str) -> Iterator[str]:
         if index in headers:
             is_accepted = _HEADER.fullmatch(line) is not None
         elif index in collected or is_in_node_files:
-            is_accepted = _is_redactable(line)
+            is_accepted = _is_redactable(line, is_in_list=is_in_list)
             is_truncated = index in last_lines and not END_MARKER.search(line)
             if not is_accepted and is_truncated:
                 continue  # The file is truncated, so no command uses this incomplete line.
@@ -108,9 +108,10 @@ def _select_script_output(found: UnwrappedText, name: str) -> Iterator[str]:
             raise BadInput(
                 f"cannot redact {name}, because line {index + 1} is not output of collect.sh or node-files.sh",
                 why="names and passwords cannot be identified reliably in other text",
-                todo="delete that text from a copy of the file, and redact the copy",
+                todo="in a copy of the file, delete the added text but keep the script's own, and then redact the copy",
             )
         is_in_node_files = is_in_node_files and not END.match(line)
+        is_in_list = line.startswith('{"kind":')
         yield line
 
 
@@ -118,7 +119,7 @@ def _find_last_line(lines: list[str], collection: Collection) -> int:
     return max(index for index in range(collection.start, collection.output_end) if lines[index])
 
 
-def _is_redactable(line: str) -> bool:
+def _is_redactable(line: str, *, is_in_list: bool) -> bool:
     """Check that ``line`` is a command or an object from the scripts, or else output, which awk reduces."""
     if END_MARKER.search(line):
         return line == _LAST_LINE
@@ -126,7 +127,8 @@ def _is_redactable(line: str) -> bool:
         return _SCRIPT_COMMAND.fullmatch(line) is not None
     if line.startswith('{"kind":'):
         return line == _LIST_START or _is_collected_object(line)
-    return True
+    # A placeholder between two objects would make their list invalid.
+    return not is_in_list or line.startswith("]}")
 
 
 def _is_collected_object(line: str) -> bool:

@@ -88,6 +88,11 @@ def test_redact_refuses_appended_text_and_names_its_line():
     assert f"line {MARKED.count('\n') + 1} " in error_message(result)
 
 
+def test_redact_refuses_note_that_would_break_list_of_objects():
+    with pytest.raises(BadInput):
+        redact(MARKED.replace("\n]}", f'\n{{"user":"{SECRET}"}}\n]}}', 1), "input")
+
+
 @pytest.mark.parametrize(
     "appended",
     [
