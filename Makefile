@@ -8,7 +8,7 @@ export OVN_WORKERS ?= 4
 # A comma-separated list of backends that must run.
 export OVN_REQUIRE ?=
 
-.PHONY: help venv setup lock scenarios test test-all test-rest ci durations nightly lint bench compiled gate mutants conformance \
+.PHONY: help venv setup lock scenarios test test-all test-rest ci nightly lint bench compiled gate mutants conformance \
 	regenerate track-record judge-page one-file clean
 
 help: ## list the targets
@@ -33,11 +33,8 @@ test-all: venv ## also run lint, the slow tests and the tests that need system p
 test-rest: venv ## run the part of test-all that `make test` does not run
 	@ci/check.sh test-rest
 
-ci: ## run what CI runs: lint, make test, a selection of the slow tests, and one removal on kind
+ci: ## run what CI runs: lint, make test, one case of each slow test, and one removal on kind
 	@ci/check.sh ci
-
-durations: venv ## after make test-all, record the durations from which CI selects the slow tests
-	@.venv/bin/python -m ci.durations .make/reports/slow/junit.xml .make/reports/ovsdb/junit.xml
 
 nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 	@ci/check.sh nightly

@@ -22,7 +22,7 @@ import harness.pytest_plugin
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 
-pytest_plugins = ("ci.tiers", "ci.sampling", "ci.time_budget", "ci.searches.plugin")
+pytest_plugins = ("ci.tiers", "ci.sampling", "ci.searches.plugin")
 gc.set_threshold(100_000)  # With Python's default of 700, garbage collection takes a third of the test collection time.
 # A lazy import that is first used while a test has patched its source would keep the patch for all later tests.
 # Commands that run in a subprocess still import lazily.

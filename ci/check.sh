@@ -122,19 +122,21 @@ remaining_tests() {
   on_kind
 }
 
-# The reports have their own names, so that `make durations` cannot mistake this selection for a complete run.
 selected_tests() {
-  local markers="not real_ovsdb" changed=$REPORTS/changed-tests.txt
+  local markers="not real_ovsdb"
   system_packages || return 0
   api_server || markers+=" and not needs_api_server"
-  stage "find the changed test files" list_changed_tests $changed
-  stage "selected slow tests" run_simulated ci-slow ci "$markers" --changed-tests=$changed
-  stage "selected tests on real ovsdb-server" run_on_real_servers ci-ovsdb ci real_ovsdb --changed-tests=$changed
+  stage "selected slow tests" run_simulated slow ci "$markers"
+  stage "selected tests on real ovsdb-server" run_on_real_servers ovsdb ci real_ovsdb
+  with_libraries "selected Ansible tests" "needs_libraries and essential"
 }
 
-list_changed_tests() { # list_changed_tests FILE
-  mkdir -p "$(dirname "$1")"
-  python -m ci.changed_tests >"$1"
+# These libraries have their own environment, so that they cannot change the results of the other tiers.
+with_libraries() { # with_libraries NAME MARKERS
+  prepare "install Ansible, Dask, kr8s and lightkube" ci/setup.sh libraries || return 0
+  has kubectl || api_server || return 0
+  local VENV=.make/libraries
+  PATH=$PWD/$VENV/bin:$PATH stage "$1" run_simulated libraries nightly "$2"
 }
 
 ci() {
@@ -273,12 +275,9 @@ nightly_other_ovs() {
   stage "other OVS releases" run_on_real_servers other-ovs nightly needs_other_ovs
 }
 
-# These libraries have their own environment, so that they cannot change the results of the other tiers.
 nightly_libraries() {
-  system_packages && prepare "install Ansible, Dask, kr8s and lightkube" ci/setup.sh libraries || return 0
-  has kubectl || api_server || return 0
-  local VENV=.make/libraries
-  PATH=$PWD/$VENV/bin:$PATH stage "Ansible, Dask, kr8s and lightkube" run_simulated libraries nightly needs_libraries
+  system_packages || return 0
+  with_libraries "Ansible, Dask, kr8s and lightkube" needs_libraries
 }
 
 nightly_api_servers() {

@@ -4,6 +4,8 @@
 servers are sampled even without the marker. The cases are ranked by a hash of their parameter IDs, so every commit runs
 the same cases, even if a file or function is renamed. A new case replaces at most one other case of its own function.
 
+``--tier ci`` selects from that sample the essential cases, and one case of every other function.
+
 ``OVN_SAMPLE=all`` and ``--tier nightly`` run every case. Any other value of ``OVN_SAMPLE`` selects a different sample.
 Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does.
 """
@@ -22,12 +24,15 @@ import pytest
 
 from ci.tiers import Tier, is_simulated_scenario, tier_of
 from harness.pytest_plugin import backend_of
+from tests.support.releases import RELEASES
 
 MARKER = "sampled(family, of): `make test-all` runs one in `of` cases of this function, and `make nightly` runs all"
 REAL_SERVERS = ("real servers", 8)
 """The family and the sampling rate of tests on real servers."""
 VARIABLE = "OVN_SAMPLE"
 EVERY = "all"
+RELEASE_TESTS = "tests/migrations/test_released"
+"""The prefix of the files that test the stored files of earlier releases."""
 FILE = "sampled.json"
 """The file in the ``--ovn-report`` directory that holds the counts."""
 
@@ -59,6 +64,10 @@ def find_exempt_files(config: pytest.Config) -> set[Path]:
     return {path.resolve() for path in paths if path.is_file()}
 
 
+def rank_cases(cases: list[pytest.Item], salt: str) -> list[pytest.Item]:
+    return sorted(cases, key=lambda item: hashlib.sha256((salt + item.name.partition("[")[2]).encode()).digest())
+
+
 def find_omitted(items: list[pytest.Item], salt: str) -> set[pytest.Item]:
     """Return the cases that are outside the sample."""
     groups: dict[tuple[str, int, bool], list[pytest.Item]] = defaultdict(list)
@@ -69,9 +78,29 @@ def find_omitted(items: list[pytest.Item], salt: str) -> set[pytest.Item]:
     omitted: set[pytest.Item] = set()
     for (_, rate, _), cases in groups.items():
         others = [item for item in cases if not any(map(item.get_closest_marker, ("core", "unsampled")))]
-        others.sort(key=lambda item: hashlib.sha256((salt + item.name.partition("[")[2]).encode()).digest())
+        others = rank_cases(others, salt)
         size = max(1, len(cases) // rate) - (len(cases) - len(others))
         omitted.update(others[max(0, size) :])
+    return omitted
+
+
+def is_essential(item: pytest.Item) -> bool:
+    if item.get_closest_marker("essential") or item.get_closest_marker("unsampled"):
+        return True
+    return item.nodeid.startswith(RELEASE_TESTS) and RELEASES[-1] in item.name
+
+
+def find_omitted_in_ci(sample: list[pytest.Item], salt: str) -> set[pytest.Item]:
+    """Return the cases of ``sample`` that CI leaves to ``make test-all``."""
+    functions: dict[tuple[str, str | None], list[pytest.Item]] = defaultdict(list)
+    for item in sample:
+        if tier_of(item) is Tier.ALL:
+            functions[item.nodeid.partition("[")[0], backend_of(item)].append(item)
+    omitted: set[pytest.Item] = set()
+    for cases in functions.values():
+        others = rank_cases([item for item in cases if not is_essential(item)], salt)
+        has_essential_case = len(others) < len(cases)
+        omitted.update(others if has_essential_case else others[1:])
     return omitted
 
 
@@ -81,7 +110,10 @@ def find_outside_sample(config: pytest.Config, items: list[pytest.Item]) -> set[
     if salt == EVERY or config.getoption("tier") == "nightly":
         return set()
     exempt = find_exempt_files(config)
-    return find_omitted([item for item in items if item.path not in exempt], salt)
+    omitted = find_omitted([item for item in items if item.path not in exempt], salt)
+    if config.getoption("tier") == "ci":
+        omitted |= find_omitted_in_ci([item for item in items if item not in omitted], salt)
+    return omitted
 
 
 def describe(counts: Counts) -> str:

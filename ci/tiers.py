@@ -30,7 +30,7 @@ class Tier(enum.Enum):
 CHOICES = {
     "fast": {Tier.FAST},
     "rest": {Tier.ALL},
-    "ci": {Tier.ALL},  # ci/time_budget.py deselects the cases that CI has no time for.
+    "ci": {Tier.ALL},  # ci/sampling.py keeps one case of each function.
     "all": {Tier.FAST, Tier.ALL},
     "nightly": set(Tier),
 }
@@ -50,7 +50,7 @@ NIGHTLY_NEEDS = {
 MARKERS = {
     "core": "runs in `make test` although it is slow or sampled",
     "unsampled": "is part of every sample, and always runs in CI",
-    "essential": "always runs in CI if `make test-all` runs it, however long it takes",
+    "essential": "CI runs every case that `make test-all` runs, instead of one; with needs_libraries, every case",
     **SYSTEM_NEEDS,
     **NIGHTLY_NEEDS,
 }

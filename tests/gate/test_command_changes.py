@@ -168,12 +168,13 @@ def test_python_program_may_add_logging(compare):
 
 
 @pytest.mark.needs_libraries
-@pytest.mark.parametrize("line", [4, 6, 7, 8])
+@pytest.mark.parametrize("line", [pytest.param(4, marks=pytest.mark.essential), 6, 7, 8])
 def test_playbook_must_keep_safeguards(compare, line):
     assert_lost(compare(PLAYBOOK.splitlines()[line - 1] + "\n", "", PLAYBOOK), line)
 
 
 @pytest.mark.needs_libraries
+@pytest.mark.essential
 def test_playbook_may_add_logging_and_task_names(compare):
     logging = "    - debug: {msg: waiting}\n    - name: Let the clients reconnect\n      pause:"
     assert compare("    - pause:", logging, PLAYBOOK) == StepChanges()

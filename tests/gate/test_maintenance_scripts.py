@@ -88,6 +88,7 @@ def test_example_script_fails_if_last_member_does_not_return(tmp_path) -> None:
 
 @in_a_sandbox
 @pytest.mark.needs_libraries
+@pytest.mark.essential
 def test_example_playbook_reboots_all_members() -> None:
     assert shutil.which("ansible-playbook"), "Ansible is not installed"
     assert_rebooted_without_election(script_run.run_script(EXAMPLES / "reboot-nodes.yml", SPEC))

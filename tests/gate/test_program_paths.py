@@ -53,6 +53,7 @@ def test_sandbox_keeps_real_kubectl_and_other_local_programs(tmp_path: Path, mon
 
 @in_a_sandbox
 @pytest.mark.needs_libraries
+@pytest.mark.essential
 def test_command_task_finds_kubectl_by_computed_path(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(CORDON_PLAY)
     run = run_script(tmp_path / "site.yml", SPEC)

@@ -32,7 +32,7 @@ exec ci/check.sh "$1"
 """
 FAST = ["fast: not real_ovsdb"]
 REST = ["rest: not real_ovsdb", "rest: real_ovsdb"]
-SELECTED = ["ci: not real_ovsdb", "ci: real_ovsdb"]
+SELECTED = ["ci: not real_ovsdb", "ci: real_ovsdb", "nightly: needs_libraries and essential"]
 REMOVAL = "kind --removal"
 LAB = """#!/bin/bash
 [ "$1" = ready ] && [ -e has-images ]
@@ -114,22 +114,12 @@ def test_each_stage_runs_once_and_in_order(checkout: Path, command: str, slow: l
     assert re.fullmatch(rf"{on_kind} within (8\d\d|900) s", kind)
 
 
-@pytest.mark.parametrize("failing", ["--tier fast", "mypy", "ci.changed_tests", "-m real_ovsdb"])
+@pytest.mark.parametrize("failing", ["--tier fast", "mypy", "needs_libraries", "-m real_ovsdb"])
 def test_ci_continues_and_fails_if_one_stage_fails(checkout: Path, failing: str) -> None:
     assert run(checkout, ".ci/run", FAILING=failing)[0] != 0
     *stages, kind = log(checkout)
     assert stages == [*FAST, *SELECTED]
     assert kind.startswith(REMOVAL)
-
-
-def test_ci_passes_changed_test_files_to_both_slow_stages(checkout: Path) -> None:
-    (checkout / ".venv" / "bin" / "python").write_text(
-        '#!/bin/bash\n[ "$2" != ci.changed_tests ] || echo tests/test_new.py\n'
-        '[[ ! $* =~ --changed-tests=(.*) ]] || cat "${BASH_REMATCH[1]}" >>log\n',
-        encoding="utf-8",
-    )
-    assert run(checkout, ".ci/run", OVN_KIND="0")[0] == 0
-    assert log(checkout) == ["tests/test_new.py"] * 2
 
 
 def test_ci_prints_wall_time_of_every_stage(checkout: Path) -> None:

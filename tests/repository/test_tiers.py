@@ -9,6 +9,7 @@ import pytest
 from hypothesis import settings
 
 from ci.tiers import mark_cases
+from tests.support.releases import RELEASES
 
 pytest_plugins = ["pytester"]
 
@@ -79,6 +80,31 @@ def test_tier_named_all_selects_every_test_function_except_nightly_ones(suite: p
 def test_unsampled_cases_all_run_in_rest_tier(suite: pytest.Pytester) -> None:
     edit_suite(suite, "def test_many", "@pytest.mark.unsampled\ndef test_many")
     assert len(select(suite, "--tier", "rest", "-k", "many")) == 9
+
+
+def test_ci_tier_selects_one_case_of_every_slow_function(suite: pytest.Pytester) -> None:
+    selected = select(suite, "--tier", "ci")
+    assert sorted(name.partition("[")[0] for name in selected) == ["test_many", "test_program", "test_single", "test_slow"]
+    assert selected < select(suite, "--tier", "rest")
+    assert select(suite, "--tier", "ci", "-k", "not 0 and not 1 and not 2") <= selected
+
+
+@pytest.mark.parametrize("marker", ["essential", "unsampled"])
+def test_ci_tier_selects_whole_sample_of_marked_function(suite: pytest.Pytester, marker: str) -> None:
+    edit_suite(suite, "def test_many", f"@pytest.mark.{marker}\ndef test_many")
+    assert select(suite, "--tier", "ci") == select(suite, "--tier", "rest")
+
+
+def test_ci_tier_selects_function_on_each_backend(suite: pytest.Pytester) -> None:
+    edit_suite(suite, "range(9)", "mark_cases(range(9), pytest.mark.real_ovsdb, '[0-3]')")
+    for markers in ("real_ovsdb", "not real_ovsdb"):
+        assert len(select(suite, "--tier", "ci", "-k", "many", "-m", markers)) == 1
+
+
+def test_ci_tier_selects_stored_files_of_last_release(suite: pytest.Pytester) -> None:
+    source = f"import pytest\n@pytest.mark.slow\n@pytest.mark.parametrize('n', {RELEASES})\ndef test_plan(n): pass"
+    suite.makepyfile(**{"tests/migrations/test_released_example": source})
+    assert select(suite, "--tier", "ci", "-k", "test_plan") == {f"test_plan[{RELEASES[-1]}]"}
 
 
 def test_nightly_tier_selects_everything(suite: pytest.Pytester) -> None:
