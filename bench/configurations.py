@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import sys
 
-from harness.model_checker.checker import GATED, OVSDB, explore
-from harness.model_checker.model import SAFETY, Bounds, Property, Rules
-from harness.model_checker.text import rendered
+from bench.model_checker.checker import GATED, OVSDB, explore
+from bench.model_checker.model import SAFETY, Bounds, Property, Rules
+from bench.model_checker.text import rendered
 
 COMMITS = (Property.STATE_MACHINE,)
 QUICK: tuple[tuple[Rules, Bounds, tuple[Property, ...]], ...] = (

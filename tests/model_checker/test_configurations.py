@@ -12,9 +12,9 @@ from itertools import permutations
 
 import pytest
 
-from harness.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore
-from harness.model_checker.model import FIRST_LOG, SAFETY, Bounds, MembershipModel, MoveKind, Property, Rules, State
-from harness.model_checker.text import rendered
+from bench.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore
+from bench.model_checker.model import FIRST_LOG, SAFETY, Bounds, MembershipModel, MoveKind, Property, Rules, State
+from bench.model_checker.text import rendered
 from tests.support import reference_model
 from tests.support.messages import mentions, numbers_in
 from tests.support.paths import ROOT
@@ -338,7 +338,7 @@ def test_canonical_state_is_independent_of_server_names() -> None:
 @pytest.mark.slow
 def test_certificate_digest_is_independent_of_hash_seed() -> None:
     code = (
-        "from harness.model_checker.checker import *; from harness.model_checker.model import Bounds;"
+        "from bench.model_checker.checker import *; from harness.model_checker.model import Bounds;"
         "print(explore(GATED, Bounds(members=4, terms=2)).digest)"
     )
     digests = {

@@ -1,6 +1,6 @@
 """Search a bounded model of Raft membership changes for the shortest violation, or prove that there is none.
 
-The search is breadth-first over :class:`harness.model_checker.model.MembershipModel`.
+The search is breadth-first over :class:`bench.model_checker.model.MembershipModel`.
 ``docs/development.md`` describes its coverage.
 
 A counterexample is described as actions that an operator can read. Servers are named s1, s2 and so on.
@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from hashlib import blake2b
 from itertools import combinations, product
 
-from harness.model_checker.model import (
+from bench.model_checker.model import (
     FIRST_LOG,
     SAFETY,
     Bounds,

@@ -20,7 +20,7 @@ from enum import StrEnum
 from itertools import combinations, groupby, permutations, product
 from typing import NamedTuple
 
-from harness.model_checker.logs import CHANGE, NO_OP, WRITE, LogStore, all_renamings
+from bench.model_checker.logs import CHANGE, NO_OP, WRITE, LogStore, all_renamings
 
 
 class Property(StrEnum):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import fields
 
-from harness.model_checker.checker import Certificate, Violation
-from harness.model_checker.model import Bounds, Property, Rules
+from bench.model_checker.checker import Certificate, Violation
+from bench.model_checker.model import Bounds, Property, Rules
 from harness.util.phrases import count_noun
 
 PROPERTY_DESCRIPTIONS = {
