@@ -16,7 +16,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import LabExecutor
 from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported, require_supported
-from harness.rehearsal.lab_setup import in_initial_state
+from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.report.pytest_summary import current_log
 from harness.tape import Tape
 
@@ -92,8 +92,8 @@ class Lab:
         if self.backend != "kind":  # A kind cluster runs the installed releases, which may differ from the spec.
             current_log().versions.add(spec.versions)
         try:
-            with in_initial_state(executor, spec):
-                yield executor
+            apply_initial_faults(executor, spec)
+            yield executor
         finally:
             executor.close()
             if self._keep:

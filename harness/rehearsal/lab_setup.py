@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Mapping
+from contextlib import closing, suppress
 from functools import lru_cache
 
 from harness import executors
@@ -28,9 +28,6 @@ REACTION_DELAY = 60.0
 """The simulated seconds that Kubernetes and the other members need to react to the loss of a node."""
 MAX_HANDOVERS = 4
 """The maximum number of leadership transfers. OVSDB chooses the new leader and may re-elect the old one."""
-
-_prepared_specs: dict[int, tuple[object, ...]] = {}
-"""The initial state of each lab of a scenario, by the lab's ID. A compiled lab cannot get further attributes."""
 
 _MAX_TRANSFERS = 8
 """A real leader picks a follower at random, so with three members, each transfer has a chance of one half."""
@@ -91,8 +88,6 @@ def _open_lab(case: Case, spec: ClusterSpec, backend: str, tape: Tape | None) ->
 
 def apply_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
     """Apply the leaders, the node failures and the initial faults that ``spec`` defines."""
-    if _prepared_specs.get(id(lab)) == _list_initial_state(spec):
-        return  # Scenarios had to call this function themselves before 0.8.0.
     if spec.leaders:
         place_leaders(lab, dict(zip(DATABASES, spec.leaders, strict=True)))
         _await_leader_labels(lab)
@@ -101,21 +96,6 @@ def apply_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
     if spec.down:
         _take_down(lab, spec.down, spec.deleted)
     inject_initial_faults(lab, spec)
-
-
-@contextmanager
-def in_initial_state(lab: LabExecutor, spec: ClusterSpec) -> Iterator[None]:
-    """Call :func:`apply_initial_faults`, and make a second call for the same state do nothing during the block."""
-    apply_initial_faults(lab, spec)
-    _prepared_specs[id(lab)] = _list_initial_state(spec)
-    try:
-        yield
-    finally:
-        del _prepared_specs[id(lab)]
-
-
-def _list_initial_state(spec: ClusterSpec) -> tuple[object, ...]:
-    return spec.leaders, spec.deferred_lists, spec.down, spec.deleted, spec.begin
 
 
 def _set_outdated_list(lab: LabExecutor, daemonset: str, nodes: tuple[str, ...]) -> None:

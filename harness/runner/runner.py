@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order, rollouts
 from harness.cluster.backups.restore_records import InstalledCluster
@@ -132,12 +132,12 @@ class StopControl(Protocol):
         Raise an error if the run must stop even though it is not at a safe point.
         """
 
-
-class FirstChangeControl(Protocol):
-    """A :class:`StopControl` that can also stop a step which has started, but has not changed anything yet."""
-
     def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:
-        """Return the reason to stop before the current step acts, or "". If ``is_ready``, the step acts next."""
+        """Return the reason to stop a step that has started but has not changed anything yet, or "" to continue.
+
+        If ``is_ready``, the step acts next.
+        """
+        return ""
 
 
 class _StoppedBeforeChange(Exception):
@@ -479,12 +479,10 @@ class Runner:
 
     def _stop_if_requested(self, number: int, step: Step, view: ClusterView, *, is_ready: bool) -> None:
         """Honor a request that has arrived during the checks of the run's first change, which can take minutes."""
-        # The controls of users may lack this method.
-        if self._has_acted or not is_change(step) or not hasattr(self._control, "before_first_change"):
+        if self._control is None or self._has_acted or not is_change(step):
             return
-        control = cast(FirstChangeControl, self._control)
         try:
-            reason = control.before_first_change(view, is_ready=is_ready)
+            reason = self._control.before_first_change(view, is_ready=is_ready)
         except Interrupted as error:
             raise _StoppedBeforeChange(error) from None
         if reason:

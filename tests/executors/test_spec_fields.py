@@ -14,7 +14,6 @@ from harness.cluster.spec import TODAY, ClusterSpec, ServerId
 from harness.errors import BadInput
 from harness.executors.spec_support import UNSUPPORTED_FIELDS
 from harness.lab import Lab
-from harness.rehearsal.lab_setup import apply_initial_faults
 
 BASE = ClusterSpec(versions=TODAY)
 A, B, C = BASE.node_names()
@@ -120,11 +119,3 @@ def test_field_without_effect_is_rejected(backend: str, values: dict) -> None:
         Lab(backend)(replace(BASE, **values))
     with pytest.raises(BadInput, match=next(iter(values))):
         create_cluster(backend, replace(BASE, **values))
-
-
-def test_initial_fault_is_injected_once_if_scenario_also_applies_it() -> None:
-    spec = replace(BASE, begin=(("wipe", C),))
-    with Lab("sim").closing(spec) as lab:
-        fired = lab.fired()
-        apply_initial_faults(lab, spec)
-        assert lab.fired() == fired != ()

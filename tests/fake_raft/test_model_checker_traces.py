@@ -10,6 +10,8 @@ from functools import cache
 
 import pytest
 
+from bench.model_checker.checker import OVSDB, CounterexampleAction, Violation, explore
+from bench.model_checker.model import Bounds, MoveKind, Property
 from fake_raft import OVS_3_1, OVS_3_5, OVS_NEWEST, Profile
 from fake_raft.messages import (
     AddServer,
@@ -23,8 +25,6 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from bench.model_checker.checker import OVSDB, CounterexampleAction, Violation, explore
-from bench.model_checker.model import Bounds, MoveKind, Property
 from tests.support.fake_raft.cluster import Cluster, SeededChoices, address, sid
 
 each_release = pytest.mark.parametrize("profile", [OVS_3_1, OVS_3_5, OVS_NEWEST], ids=lambda p: p.name)

@@ -19,6 +19,7 @@ from harness import ClusterSpec, Fault, FaultKind, Tape, create_cluster, procedu
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, health
 from harness.executor import LabExecutor
 from harness.procedures.steps import Remove
+from harness.runner.runner import StopControl
 
 pytestmark = pytest.mark.slow
 
@@ -124,7 +125,7 @@ def abandon(cluster: LabExecutor, number: int) -> list[Trial]:
     return [Trial(number, name, in_copy(partial(has_lasting_stall, cluster, event))) for name, event in events.items()]
 
 
-class AbandonAfterEachChange:
+class AbandonAfterEachChange(StopControl):
     """A run control that starts the trials whenever the members, the pods or the address lists have changed."""
 
     def __init__(self, cluster: LabExecutor) -> None:

@@ -15,6 +15,7 @@ from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safe_points import find_complete_steps
 from harness.runner import Runner
+from harness.runner.runner import StopControl
 from tests.support.released_files import RELEASED_DIR
 
 CONTROLLER = "kube-ovn-controller"
@@ -35,7 +36,7 @@ def find_unlisted_voters(view: ClusterView) -> set[str]:
     return {host for database in DATABASES for host in health.member_hosts(view, database)} - set.intersection(*known)
 
 
-class StopAfterJoin:
+class StopAfterJoin(StopControl):
     """A run control that stops the run as soon as a new node has joined."""
 
     def __init__(self, members: int) -> None:
@@ -65,7 +66,7 @@ def test_controller_lists_every_voter_at_each_safe_point(verb: str, members: int
         plan = build_plan(build_request(verb, members), cluster.view(), cluster.files)
         safe_points, observations = plan.find_safe_points(cluster.view()), []
 
-        class RecordUnlisted:
+        class RecordUnlisted(StopControl):
             def before(self, number: int, view: ClusterView) -> str:
                 observations.append((number, find_unlisted_voters(view) if safe_points[number - 1] else set()))
                 return ""

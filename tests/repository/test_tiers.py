@@ -84,7 +84,12 @@ def test_unsampled_cases_all_run_in_rest_tier(suite: pytest.Pytester) -> None:
 
 def test_ci_tier_selects_one_case_of_every_slow_function(suite: pytest.Pytester) -> None:
     selected = select(suite, "--tier", "ci")
-    assert sorted(name.partition("[")[0] for name in selected) == ["test_many", "test_program", "test_single", "test_slow"]
+    assert sorted(name.partition("[")[0] for name in selected) == [
+        "test_many",
+        "test_program",
+        "test_single",
+        "test_slow",
+    ]
     assert selected < select(suite, "--tier", "rest")
     assert select(suite, "--tier", "ci", "-k", "not 0 and not 1 and not 2") <= selected
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
-from types import SimpleNamespace
 
 import pytest
 
@@ -25,6 +24,7 @@ from harness.procedures.steps.restore import _require_same_schema
 from harness.runner import Progress, run
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import StopControl
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, check_files, end_state
 from harness.runner.write_probe import WriteProbe
 from tests.support.stub_executor import MemoryJournal, StubExecutor
@@ -181,9 +181,13 @@ def test_runner_pauses_externally_resumed_rollout_on_interrupt_or_failure(end):
 
 @pytest.mark.parametrize("verb", ["remove", "repair"])
 def test_rollback_is_suggested_for_removal_but_not_repair(verb):
+    class StopAfterFirstStep(StopControl):
+        def before(self, number, view):
+            return "asked" if number == 2 else ""
+
     plan = plan_of(steps.PauseRollout(CENTRAL), steps.ListPods(), verb=verb)
     with pytest.raises(StoppedSafe) as stopped:
-        run(StubExecutor(healthy(3)), plan, control=SimpleNamespace(before=lambda number, _: "asked" * (number == 2)))
+        run(StubExecutor(healthy(3)), plan, control=StopAfterFirstStep())
     assert ("abort --rollback" in stopped.value.todo) == (verb == "remove")
 
 

@@ -20,7 +20,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 from harness.runner import Pace, Progress, Runner, run
 from harness.runner.journal import FileJournal
-from harness.runner.runner import DEFAULT_RESUME_ADVICE, MAX_ATTEMPTS, PRECONDITION_TIMEOUT
+from harness.runner.runner import DEFAULT_RESUME_ADVICE, MAX_ATTEMPTS, PRECONDITION_TIMEOUT, StopControl
 from tests.support.messages import numbers_in, unresponsive
 from tests.support.stub_executor import MemoryJournal, StubExecutor
 from tests.support.views import LABEL, Cluster, healthy, names_of
@@ -146,7 +146,7 @@ def test_step_gets_fresh_view_after_confirmation() -> None:
     """The cluster changes while the operator is being prompted."""
     executor = static_executor()
 
-    class Asks:
+    class Asks(StopControl):
         def before(self, number: int, view: ClusterView) -> str:
             executor.cluster.put_node(C, ready=False)
             return ""

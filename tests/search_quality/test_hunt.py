@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytest
 
 from bench import hunt
-from harness.cluster import Database
-from harness.invariants.validity import property_id_for_error
 from bench.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore
 from bench.model_checker.model import Bounds, Property
+from harness.cluster import Database
+from harness.invariants.validity import property_id_for_error
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.search.shrink import ShrinkResult
 from harness.tape import ScheduleSource
