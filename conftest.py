@@ -5,8 +5,6 @@ is quick and remembers failures, ``ovn-random`` is used by ``make nightly``, and
 No profile has a deadline, because the tests run in simulated time and on shared machines.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -4,8 +4,6 @@ The hatch-mypyc plugin is not used, because it puts each extension next to its s
 ``harness/util/compiled.py`` explains why only ``rehearse`` and ``gate`` may do that.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

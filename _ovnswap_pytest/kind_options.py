@@ -3,8 +3,6 @@
 They are passed on as ``LAB_*`` environment variables, which ``ci/lab.sh`` and xdist workers inherit.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 

@@ -5,8 +5,6 @@ The plugin loads wherever ovnswap is installed, so it must not affect unrelated 
 ``--ovn-`` option was given.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import json

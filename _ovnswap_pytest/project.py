@@ -1,7 +1,5 @@
 """Give the scenarios the cluster that the project's ovnswap.toml states."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING

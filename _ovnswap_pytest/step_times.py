@@ -4,8 +4,6 @@
 module imports neither pytest nor ``harness``, so both sides can load it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

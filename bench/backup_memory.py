@@ -5,8 +5,6 @@
 The default of 160,000 logical flows makes a file of about 50 MiB. The server listens only on loopback.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

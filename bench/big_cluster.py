@@ -8,8 +8,6 @@ The simulated objects are smaller than real ones. ovs-ovn restarts on 5% of the 
 With ``--rehearsal``, it instead compares the CPU time of a rehearsal's runs on that cluster and on one without workers.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

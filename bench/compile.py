@@ -11,8 +11,7 @@ DIRECTORY must be new, empty or an earlier build.
 hatch_build.py builds the compiled wheel with :func:`build_for_wheel`, so both builds contain the same modules.
 """
 
-from __future__ import annotations
-
+import ast
 import os
 import re
 import shutil
@@ -99,7 +98,9 @@ def add_compiler_hints(source: str) -> str:
     """
     source = CONSTANT.sub(lambda match: f"{match[1]}: Final{f'[{match[2]}]' if match[2] else ''} = ", source)
     source = FROZEN.sub(r"\1unsafe_hash=True", source)
-    return source.replace("import annotations\n", "import annotations; from typing import Final\n", 1)
+    lines, docstring = source.split("\n"), ast.parse(source).body[0]
+    lines[docstring.end_lineno - 1] += "; from typing import Final"
+    return "\n".join(lines)
 
 
 def _remove_earlier_build(target: Path) -> None:

@@ -3,8 +3,6 @@
 For each search, print the bounds, the number of distinct states, the CPU seconds and any counterexample.
 """
 
-from __future__ import annotations
-
 import sys
 
 from bench.model_checker.checker import GATED, OVSDB, explore

@@ -5,8 +5,6 @@
 The default is 60,000 ports. The databases are built like those of ``bench.large_database``, and are cached.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

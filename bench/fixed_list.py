@@ -4,8 +4,6 @@ Each version is gated against the correct one, on the shards of the workflow fro
 not pass. Run ``python -m bench.fixed_list``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -12,8 +12,6 @@ The search injects single faults, and then a second fault during the elections t
 elections do not occur in a fault-free run. Runs that reached new abstract states are explored first.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time
@@ -21,7 +19,6 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from itertools import product
-from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.addresses import host_of
@@ -41,8 +38,6 @@ from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import check_files
-
-T = TypeVar("T")
 
 TRANSIENT_MEMBERS = 4
 """The member count during an add-first replacement in a three-member cluster."""
@@ -213,7 +208,7 @@ def minimize(summary: RunSummary) -> ShrinkResult:
 class _ShortWaitExecutor(ExecutorWrapper):
     """A lab with shortened waits, so that a run with different election results ends early and can be retried."""
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         return self.inner.wait(condition, min(timeout, MAX_WAIT), reason)
 
 

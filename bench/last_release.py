@@ -1,7 +1,5 @@
 """Extract the last release from the git history, for benchmarks that compare against it."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from collections.abc import Iterator

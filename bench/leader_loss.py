@@ -7,8 +7,6 @@ A stall depends on the election's random timeout, and on the order in which ovn-
 therefore say little, and this script compares the distributions.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections import defaultdict

@@ -5,8 +5,6 @@ There are three modes: no monitoring during the run, recording the servers' writ
 poll, and checking all properties. The modes alternate and the best run counts, to reduce noise from other load.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence

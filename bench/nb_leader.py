@@ -5,8 +5,6 @@ list. ``order`` never transfers leadership for that purpose. It runs the best pl
 starts lists every live member. The old node leads both databases at the start of each run.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -9,8 +9,6 @@ runner or its write probe. Each run is done twice: ``before`` moves only the lea
 without it, and ``after`` also moves the leader of sb and hands over ovn-northd's lock.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -4,8 +4,6 @@ The counts cover the runs in which the fault had an effect, including the exempt
 resume only after a repair or a rerun. The worst stall with a fault is the longest one that ends by itself.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from contextlib import closing

@@ -7,8 +7,6 @@ belongs to a node instead. The lab's API server generates these nodes, the pods 
 ovn-northd is paused. The benchmark exits with 1 if a check causes an election, or if the step deletes the wrong ports.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import multiprocessing

@@ -1,7 +1,5 @@
 """Gate pairs of a correct procedure and a twin with one bug, using only the CLI's exit codes and JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

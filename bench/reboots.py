@@ -6,8 +6,6 @@ Run ``ci/lab.sh up``, then ``python bench/reboots.py KUBECONFIG CONTEXT``. A reb
 The writer is ``ovn-nbctl`` on this machine, and shares no code with ovnswap.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -9,8 +9,6 @@ those can share their result. A ratio from 400 runs can still be off by a fifth,
 publish. The two checkouts alternate, so that other load on the machine affects both equally.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -8,8 +8,6 @@ root, bubblewrap, GNU time, and memory of about 120 times the backup's size. It 
 the online restore causes an election.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sys

@@ -8,8 +8,6 @@ new ovs-ovn pod, with that pod's OVN_DB_IPS. The downloads are counted in the co
 answers ``monitor_cond_since`` with ``false`` if it sends all rows, and with ``true`` if it sends only recent changes.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -5,8 +5,6 @@ to both databases through every server. The columns "plan" are the stalls that `
 is the time that a change in nb needs to reach sb.
 """
 
-from __future__ import annotations
-
 import argparse
 from contextlib import closing
 from functools import partial

@@ -5,8 +5,6 @@ The runs are spread evenly over remove, add and replace with three to five membe
 include ovn-northd's back-off.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections import defaultdict

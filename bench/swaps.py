@@ -7,8 +7,6 @@ cluster seconds per CPU second, both without the client.
 The best run counts, to reduce noise from other load. DIRECTORY holds a fake_raft compiled by bench/compile.py.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Run the two sides of a paired benchmark in turns, so that other load on the machine affects both equally."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -9,8 +9,6 @@ startup and forked processes. It excludes the final determinism check, whose len
 The benchmark fails unless both wheels give the same plan digest, and the same verdict and digest for every run.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ The count comes from radon. Unlike ruff's count, it includes Boolean operators, 
 comprehensions.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -6,8 +6,6 @@ An alias is allowed if it is a convention, if ``__all__`` exports it, or if the 
 something else. In the last case the alias must contain the original name, as ``kube_api`` contains ``api``.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import sys

@@ -7,8 +7,6 @@ The arguments are RUNS, the maximum number of faults per procedure (0 for all); 
 cluster sizes (3 or 5, both by default). Without arguments, it only regenerates the table from the stored results.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ URL is the address at which the archive will be published. To test both files be
 install --manifest=ovnswap.yaml --archive=kubectl-ovnswap.tar.gz``.
 """
 
-from __future__ import annotations
-
 import hashlib
 import sys
 import tarfile

@@ -19,8 +19,6 @@ Each mutant has one of these keys:
 - ``lives``: it survived all ``runs``.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping, Sequence

@@ -5,8 +5,6 @@ kept. ``RUNS`` sets the gate's run limit for each mutant, and ``JOBS`` the numbe
 1 if a procedure scores below the required threshold with a baseline.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

@@ -4,8 +4,6 @@ The run is simulated, so the output is deterministic. With ``--check``, the scri
 if the file is out of date.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Never change these values. If a test needs another release or fault, name it in that test or add a constant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from harness.cluster import Versions

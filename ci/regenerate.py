@@ -3,8 +3,6 @@
 The exit code is 1 if a generator fails. An outdated record does not affect it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -4,8 +4,6 @@
 a line that describes a measurement or the behavior of one release.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

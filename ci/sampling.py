@@ -10,8 +10,6 @@ the same cases, even if a file or function is renamed. A new case replaces at mo
 Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -36,7 +34,7 @@ RELEASE_TESTS = "tests/migrations/test_released"
 FILE = "sampled.json"
 """The file in the ``--ovn-report`` directory that holds the counts."""
 
-Counts = Mapping[str, tuple[int, int]]
+type Counts = Mapping[str, tuple[int, int]]
 """For each family, the number of selected cases and the number of all cases."""
 
 COUNTS = pytest.StashKey[dict[str, tuple[int, int]]]()

@@ -5,8 +5,6 @@ A tier deselects the tests that it does not cover, so a skipped test is a failur
 the tiers.
 """
 
-from __future__ import annotations
-
 import enum
 import os
 import re

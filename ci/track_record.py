@@ -5,8 +5,6 @@ The script records the date on which each entry was last reproduced on each back
 its previous date, and the exit code is 1.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from datetime import UTC, datetime

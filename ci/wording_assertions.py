@@ -9,8 +9,6 @@ The result is an estimate. It misses phrases in variables and in arguments of he
 tools if ``harness/`` parses that output. ``--tables`` adds the strings in ``parametrize``, some of which are inputs.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import re
@@ -28,7 +26,7 @@ STABLE_PHRASES = re.compile(r"(?:NOT )?safe to work|[ns]b has no leader")
 COMMAND = re.compile(r"\b(?:ovnswap|kubectl|ovs-appctl|ovn-appctl|ovsdb-tool|ovsdb-client|pip)(?: [\w=./-]+){1,2}")
 WORD_RUN = re.compile(r"(?<![\w./=-])[A-Za-z']+(?:,? [A-Za-z']+(?![\w/=-])){2,}")
 
-Phrase = tuple[str, ...]
+type Phrase = tuple[str, ...]
 
 
 class Quote(NamedTuple):

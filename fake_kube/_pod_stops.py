@@ -1,7 +1,5 @@
 """The reasons for which Kubernetes deletes a pod or stops its container."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -4,12 +4,9 @@ Notifications are synchronous, but controllers act later. A watcher only sets ti
 the notification.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeVar
 
 from fake_kube import api_errors, resources, selectors, templates
 from fake_kube._pod_stops import PodStop, StopReason
@@ -70,9 +67,6 @@ class Watcher:
 
     def workload_changed(self, workload: Workload, change: ChangeType) -> None:
         pass
-
-
-W = TypeVar("W", bound=Workload)
 
 
 class Api:
@@ -349,7 +343,7 @@ class Api:
             raise api_errors.not_allowed(f"using the name {meta['name']} for both a Deployment and a DaemonSet")
         return {**meta, "generation": 1}
 
-    def _on_workload_stored(self, stored: WatchEvent, workloads: dict[str, W], reader: type[W]) -> None:
+    def _on_workload_stored[W: Workload](self, stored: WatchEvent, workloads: dict[str, W], reader: type[W]) -> None:
         item, before, name = stored.item, stored.before, self.object_key(stored.item)
         change = ChangeType.UPDATED
         if before is None:

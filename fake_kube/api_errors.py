@@ -1,7 +1,5 @@
 """Error responses of the API server (Kubernetes' meta/v1 Status)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

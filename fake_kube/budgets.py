@@ -3,8 +3,6 @@
 Sources: pkg/controller/disruption and pkg/registry/core/pod/storage/eviction.go in Kubernetes.
 """
 
-from __future__ import annotations
-
 from fake_kube import selectors
 from fake_kube.api import Api
 from fake_kube.api_errors import Refusal

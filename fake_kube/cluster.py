@@ -4,8 +4,6 @@ Commands return once the API server has accepted them. Their consequences run on
 works in virtual and real time. A rejected request raises :class:`KubeError` with kubectl's message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Sources: pkg/controller/deployment and pkg/controller/replicaset in Kubernetes.
 """
 
-from __future__ import annotations
-
 import math
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Simulate Jobs that succeed after a fixed time without running pods, so that clients waiting for them proceed."""
 
-from __future__ import annotations
-
 from fake_kube.api import Api
 from fake_kube.objects import Object, format_timestamp
 

@@ -3,8 +3,6 @@
 ``kube_ovn.json`` holds the workloads as rendered by the chart (kubeovn/kube-ovn, charts/kube-ovn/templates).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """The kubelet of one node: starts, probes, restarts and removes the containers of pods bound there."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

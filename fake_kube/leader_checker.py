@@ -5,8 +5,6 @@ pod if it detects a problem. It is the start script's foreground process (:class
 Source: pkg/ovn_leader_checker/ovn.go in kubeovn/kube-ovn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -58,7 +56,7 @@ class PeerObservation:
     has_failed_query: bool = False
 
 
-LeaderQuery = Callable[[Pod, Callable[[LeaderFlags | None], None]], None]
+type LeaderQuery = Callable[[Pod, Callable[[LeaderFlags | None], None]], None]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Model the machines, their kubelets, and the control plane's delayed detection of node failures."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

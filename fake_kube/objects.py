@@ -4,8 +4,6 @@
 clock.
 """
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections.abc import Mapping, Sequence
@@ -15,7 +13,7 @@ from enum import Enum
 from functools import lru_cache
 from typing import Any
 
-Object = dict[str, Any]
+type Object = dict[str, Any]
 
 APP_LABEL = "app"
 HASH_LABEL = "pod-template-hash"

@@ -1,7 +1,5 @@
 """The sb addresses of the ovn-controller in an ovs-ovn pod (``external_ids:ovn-remote`` in start-ovs.sh)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from fake_kube.objects import Pod

@@ -3,8 +3,6 @@
 See "Server-Side Apply" in the Kubernetes documentation. ``fieldsV1`` uses the format of structured-merge-diff.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import Any
@@ -13,7 +11,7 @@ from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from fake_kube.patches import MERGE_KEYS, apply_strategic_merge_patch
 
-FieldPath = tuple[str, ...]
+type FieldPath = tuple[str, ...]
 """A field path in ``fieldsV1`` notation, with elements such as ``f:spec`` and ``k:{"name":"a"}``."""
 
 UNOWNED_FIELDS = ("f:apiVersion", "f:kind", "f:status")
@@ -91,7 +89,8 @@ def serialize_fields(paths: Collection[FieldPath]) -> Object:
 
 def parse_fields(entry: Mapping[str, Any]) -> frozenset[FieldPath]:
     """Return the field paths of a ``managedFields`` entry."""
-    paths, stack = set[FieldPath](), [(FieldPath(), entry.get("fieldsV1") or {})]
+    paths: set[FieldPath] = set()
+    stack: list[tuple[FieldPath, Any]] = [((), entry.get("fieldsV1") or {})]
     while stack:
         path, part = stack.pop()
         for segment, children in part.items():

@@ -4,8 +4,6 @@ Strategic merge is specific to Kubernetes. The ``patchStrategy`` and ``patchMerg
 define which lists are merged and by which key. The result shares unpatched subtrees with the original.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Profiles that describe how behavior differs between Kubernetes releases and between Kube-OVN releases."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum

@@ -1,7 +1,5 @@
 """The API groups, resources and verbs that the lab's API server supports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ The ``sim`` backend supplies virtual time and simulated servers. The ``ovsdb`` b
 real processes. All times are in simulated seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """The scheduler, which binds pods to nodes and retries unschedulable pods."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from fake_kube.api import Api, ChangeType, Watcher

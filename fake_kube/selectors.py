@@ -1,7 +1,5 @@
 """Parse and evaluate label selectors and field selectors."""
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -10,7 +8,7 @@ from typing import Any
 
 from fake_kube.objects import Object
 
-ObjectPredicate = Callable[[Object], bool]
+type ObjectPredicate = Callable[[Object], bool]
 
 _SET_REQUIREMENT = re.compile(r"\s*(?P<key>[\w./-]+)\s+(?P<how>in|notin)\s+\((?P<values>[^()]*)\)\s*")
 _SIMPLE_REQUIREMENT = re.compile(

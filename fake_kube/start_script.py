@@ -30,8 +30,6 @@ After a failure to create a file, the model exits 30 s earlier than the script. 
 write of OVN_VERSION_COMPATIBILITY, but does not append that write to the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
 from enum import Enum

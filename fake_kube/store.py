@@ -4,8 +4,6 @@ Objects are immutable. An update stores a new object that shares its unchanged s
 derived from an object, such as a view or table row, can therefore be cached by object identity.
 """
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable
@@ -53,10 +51,10 @@ MANAGED_CONDITION_TYPES = (
 FINALIZERS_BY_DELETION_POLICY = {"Background": "", "Foreground": "foregroundDeletion", "Orphan": "orphan"}
 """The finalizer used by each deletion propagation policy (Kubernetes documentation, "Garbage Collection")."""
 
-ObjectKey = tuple[str, str, str]
+type ObjectKey = tuple[str, str, str]
 """An object's kind, namespace and name."""
 
-AdmissionCheck = Callable[[Object | None, Object], Object]
+type AdmissionCheck = Callable[[Object | None, Object], Object]
 """A function that validates a client's write and applies defaults.
 
 It takes the old object (None on creation) and the requested object, and returns the object to store. It raises

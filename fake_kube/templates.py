@@ -1,7 +1,5 @@
 """Validate and default the specs of Deployments and DaemonSets, and parse their pod templates."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,9 +1,6 @@
 """Timers, work queues and measured delays for the simulated cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from types import MappingProxyType
 
 from fake_kube.runtime import Choices, Clock, Timer
 
@@ -77,7 +74,7 @@ class WorkQueue:
             self._sync(key)
 
 
-MEASURED_DELAYS = MappingProxyType(
+MEASURED_DELAYS = frozendict(
     {
         # The old ReplicaSet scales down 70-100 ms after the command. The next pod is killed 10-40 ms after Ready.
         "deployment sees spec": (0.08, 0.07, 0.1),

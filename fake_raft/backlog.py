@@ -9,8 +9,6 @@ triggers a reset. The second reply fails, and all unread data on that connection
 behind another entry were not lost either, because the reply to an entry is delayed until the disk has synced.
 """
 
-from __future__ import annotations
-
 from fake_raft.network import US_PER_MS, ConnectionEnd, Network, NetworkProcess
 
 

@@ -1,14 +1,12 @@
 """Transactions from the clients of one server. As in ovsdb-server, each is retried until it commits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from fake_raft import commands
 from fake_raft.server import Server
 from fake_raft.state import LEADER
 
-CommitCallback = Callable[[bool | None], None]
+type CommitCallback = Callable[[bool | None], None]
 """A callback that is called once, with True if the transaction commits or False if the server drops the database."""
 
 

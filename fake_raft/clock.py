@@ -1,7 +1,5 @@
 """A virtual clock that counts integer microseconds and runs callbacks in time order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any

@@ -1,7 +1,5 @@
 """Propose, forward, complete and time out client commands. Failed commands are retried (at-least-once delivery)."""
 
-from __future__ import annotations
-
 from fake_raft import elections
 from fake_raft.messages import Entry, Execute, ExecuteReply
 from fake_raft.state import FOLLOWER, LEADER, CommandCompleted, PendingCommand, State

@@ -6,8 +6,6 @@ fault started. A full disk accepts no more records (:mod:`fake_raft.full_disk`).
 sync.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

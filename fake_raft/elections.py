@@ -1,7 +1,5 @@
 """Elections, check quorum and leadership transfer (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft.disk import TRANSFER_NOTE, LeaderRecord, NoteRecord
 from fake_raft.messages import AppendRequest, BecomeLeader, Entry, VoteReply, VoteRequest
 from fake_raft.profile import PreVote

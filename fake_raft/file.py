@@ -13,8 +13,6 @@ Servers that took snapshots at different indexes represent the same database wit
 :func:`fake_raft.file_contents.replay` to compare them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

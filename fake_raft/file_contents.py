@@ -3,8 +3,6 @@
 This is needed to merge commands into a snapshot, and to compare servers that took snapshots at different indexes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ command that commits twice produces one row. This matches the unique index on na
 overwritten command is a different row, which matters only in :mod:`fake_raft.file_standalone`.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ OVSDB stops at the first transaction that violates a constraint, and reports no 
 constraints in this model. A transaction that deletes a missing row is different: OVSDB rejects the whole file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Convert between the JSON records of a database file and fake_raft's records (ovsdb(5); ovsdb/raft-private.c)."""
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

@@ -4,8 +4,6 @@ A standalone database is represented by its commands in file order. :mod:`fake_r
 of them OVSDB loads.
 """
 
-from __future__ import annotations
-
 from fake_raft.disk import CommitRecord, Disk, EntryRecord
 from fake_raft.file_data import Json, marker_transaction
 

@@ -1,7 +1,5 @@
 """Simulate fsync. One sync runs at a time, and requests that arrive meanwhile are merged into the next one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from fake_raft.clock import VirtualClock

@@ -12,8 +12,6 @@ The behavior was measured on OVS 3.1.0 by limiting file size with RLIMIT_FSIZE, 
   expected index").
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from fake_raft.disk import Disk, EntryRecord, Record, TermRecord

@@ -6,8 +6,6 @@ new entry goes to the front of its bucket, and resizing reverses the order withi
 A real map does not shrink. This is not modelled, so the order within a bucket can differ after removals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 

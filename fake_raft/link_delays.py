@@ -5,8 +5,6 @@ timeout and blocks later data on the same connection. Messages on different conn
 a fixed pattern, so the fault has the same effect in every run.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any
@@ -24,7 +22,7 @@ LOST_PACKET_DELAY_US = (0, 0, 200_000, 0, 0, 200_000, 0, 0, 600_000)
 Every third message is lost and retransmitted, and every third retransmission is lost as well.
 """
 
-DeliverCallback = Callable[[Any, Any], None]
+type DeliverCallback = Callable[[Any, Any], None]
 
 
 class LinkFaults:

@@ -1,7 +1,5 @@
 """Manage a server's connections and validate the messages that arrive on them (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft.messages import AddServer, Envelope, Hello, Message, RemoveServer
 from fake_raft.state import CloseConnection, Connection, OpenConnection, ReopenConnection, State, nickname_of
 

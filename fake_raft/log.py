@@ -1,7 +1,5 @@
 """The in-memory Raft log. Indexes follow OVSDB, where the first entry after the initial snapshot has index 2."""
 
-from __future__ import annotations
-
 from fake_raft.messages import Entry, Servers
 
 

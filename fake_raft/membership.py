@@ -1,7 +1,5 @@
 """Joining, adding and removing servers (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft import elections, reconfiguration, replication
 from fake_raft.messages import AddServer, AddServerReply, Entry, RemoveServer, RemoveServerReply
 from fake_raft.replies import UNIXCTL_REQUESTER, finish_leaving, send_add_server_reply, send_remove_server_reply

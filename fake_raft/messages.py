@@ -1,7 +1,5 @@
 """The RPC messages between servers (raft-rpc.c). A message without a ``term`` never changes the receiver's term."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 type Servers = dict[str, str]

@@ -9,8 +9,6 @@ connections have no effect and are not simulated. The backoff follows RFC 6298, 
 (see "Conformance" in docs/development.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Protocol

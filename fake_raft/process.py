@@ -1,7 +1,5 @@
 """A running ovsdb-server for one database: a :class:`fake_raft.server.Server` on a clock, a network and a disk."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, cast

@@ -1,7 +1,5 @@
 """Descriptions (profiles) of how Raft behavior differs between OVS releases (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Detect an idle cluster, in which the next write is certain to succeed."""
 
-from __future__ import annotations
-
 from fake_raft.process import Process
 from fake_raft.state import FOLLOWER, LEADER, State
 

@@ -1,7 +1,5 @@
 """Apply pending membership changes on the leader, one at a time (ovsdb/raft.c, raft_run_reconfigure)."""
 
-from __future__ import annotations
-
 from fake_raft import elections
 from fake_raft.hash_order import bucket_order
 from fake_raft.messages import Entry

@@ -1,7 +1,5 @@
 """An outgoing connection that retries like lib/reconnect.c, with 1, 2, 4 and 8 seconds between attempts."""
 
-from __future__ import annotations
-
 from fake_raft.clock import Timer, VirtualClock
 from fake_raft.network import US_PER_MS, ConnectionEnd, Network, NetworkProcess
 

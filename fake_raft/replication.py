@@ -1,7 +1,5 @@
 """Log replication, commitment and snapshots (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft import commands, elections, reconfiguration
 from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, Record, TermRecord
 from fake_raft.messages import AppendReply, AppendRequest, Entry, InstallSnapshot, InstallSnapshotReply

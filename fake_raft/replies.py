@@ -1,7 +1,5 @@
 """Build and route the replies to requests that add and remove servers (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft.disk import NoteRecord
 from fake_raft.messages import AddServerReply, RemoveServerReply
 from fake_raft.state import State

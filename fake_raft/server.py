@@ -4,8 +4,6 @@ Effects are ordered. A message that exposes a term, vote or index is sent only a
 Times are in milliseconds. Sources: ovsdb/raft.c and fake_raft/README.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

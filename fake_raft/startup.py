@@ -1,7 +1,5 @@
 """Load and validate a database file at server startup (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from fake_raft.disk import CommitRecord, Disk, EntryRecord, LeaderRecord, NoteRecord, Record, TermRecord
 from fake_raft.profile import Profile
 from fake_raft.state import DEFAULT_ELECTION_TIMER_MS, State

@@ -3,8 +3,6 @@
 This module uses no clock, randomness or I/O.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from fake_raft.disk import EntryRecord, Header, Record, TermRecord

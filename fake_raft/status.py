@@ -1,7 +1,5 @@
 """The output of ``cluster/status`` as structured data (ovsdb/raft.c)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple

@@ -5,8 +5,6 @@
 ``import harness`` fast.
 """
 
-from __future__ import annotations
-
 from harness.util import compiled
 lazy from harness import procedures
 lazy from harness.cluster import ClusterView

@@ -3,8 +3,6 @@
 The commands are imported inside :func:`main`, because every rehearsal worker imports its parent's main module.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import NoReturn
 

@@ -5,8 +5,6 @@ usage, 3 refused, 4 stopped at a safe point, 5 stopped and needs attention, 6 lo
 plan, 130 interrupted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

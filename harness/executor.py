@@ -10,12 +10,10 @@ An executor's clock counts *cluster seconds*, which are virtual in ``sim``, scal
 backends. Planned faults are injected only during ``wait`` and ``sleep``. Virtual time also advances only there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from harness.cluster import DATABASES
 from harness.cluster.backups.restore_records import InstalledCluster
@@ -35,8 +33,6 @@ if TYPE_CHECKING:
     from harness.cluster.runs.quorum import QuorumReader
     from harness.cluster.runs.recording import RecordedMessage
     from harness.cluster.switches import SwitchReader
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,7 +227,7 @@ class Executor(Protocol):
 
     # -- wait and close -----------------------------------------------------------------------------------------
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         """Return the first truthy result of ``condition``. Raise :class:`WaitTimeout` after ``timeout`` seconds."""
 
     def sleep(self, seconds: float) -> None: ...

@@ -4,8 +4,6 @@ A backend may provide two methods in addition to the executor interface. ``lefto
 and files that remain after ``close``. ``where()`` returns the location of a kept cluster's files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace

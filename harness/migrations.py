@@ -5,8 +5,6 @@ returns plain data. This module imports nothing from ``harness``, and no other m
 """
 
 # dialect: skip-file
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ Examples shrink towards the simplest case: three members, ovnswap's own (guarded
 early fault. This module requires the ``test`` extra (Hypothesis).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from hypothesis import strategies as st

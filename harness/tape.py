@@ -8,8 +8,6 @@ Every choice has a name of the form ``DECISION: COMPONENT``. Names make a schedu
 edited without shifting the others.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter

@@ -4,8 +4,6 @@ Everything except :func:`mainly` and ``NOT_IN_DEFAULT_KIND_RUN`` is re-exported 
 own scenarios can use it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

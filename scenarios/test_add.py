@@ -1,7 +1,5 @@
 """Add a node to a cluster of two or four members, with the documented procedure and with the guarded procedure."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -4,8 +4,6 @@ A fault can occur at any point of the run. The test excludes faults that lose da
 changes by other operators.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import event, given
 

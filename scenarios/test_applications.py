@@ -1,7 +1,5 @@
 """Measure what applications experience while the leader is replaced. This needs real Kube-OVN on kind."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import scenario

@@ -1,7 +1,5 @@
 """Test monotonic reads: a row that a client has read disappears only if acknowledged writes are lost."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

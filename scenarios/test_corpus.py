@@ -4,8 +4,6 @@ Both the documented and the guarded procedures are covered. ``make track-record`
 from the same files.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """Property test: changes that defer the restart of ovs-ovn never leave a node without a member to connect to."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

@@ -4,8 +4,6 @@ Hypothesis generates the cluster size, the schedule, the operator's pace and a f
 procedures cannot be resumed, so a run may stop halfway. Raft's safety properties must hold regardless.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Test that each fault has the same effect on every backend, and that the cluster recovers as expected."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database, health

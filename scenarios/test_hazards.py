@@ -1,7 +1,5 @@
 """Reproduce operator mistakes on every backend, and check that the guarded procedures prevent them."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

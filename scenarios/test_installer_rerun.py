@@ -1,7 +1,5 @@
 """Reapply the old labels and address lists after a finished change, then follow the advice of ``ovnswap status``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The first scenario is the default run on kind. CI runs the second one on kind.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

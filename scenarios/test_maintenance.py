@@ -4,8 +4,6 @@ A Ready Node says nothing about its Raft servers. A loop that waits only for the
 the previous one is still starting or catching up. The same loop is safe if it also waits for ``ovnswap check stop``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -5,8 +5,6 @@ run on, so the rollout waits indefinitely. The guarded procedure scales down (``
 pod and frees its node for the pending pod.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database

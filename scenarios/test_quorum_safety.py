@@ -17,8 +17,6 @@ must hold in every run. If an example fails, Hypothesis shrinks it to a minimal 
 To search longer, run ``pytest scenarios/test_quorum_safety.py --hypothesis-profile ovn-nightly``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Rebuild the databases from the last surviving copy after two of three members are lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

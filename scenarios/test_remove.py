@@ -1,7 +1,5 @@
 """Remove a node in each role, and compare the documented procedure with the guarded procedure."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import ClusterSpec, Fault, FaultKind, Refused, Tape, scenario

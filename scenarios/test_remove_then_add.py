@@ -1,7 +1,5 @@
 """Remove a node and add the same node again, as an operator would when reinstalling it."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import DATABASES, Database

@@ -1,7 +1,5 @@
 """Damage a member, then repair it in place while a client writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

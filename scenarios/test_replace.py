@@ -1,7 +1,5 @@
 """Replace a member with a spare node in a single procedure."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import scenario

@@ -1,7 +1,5 @@
 """Restore a backup into a running cluster of real ovsdb-server processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -5,8 +5,6 @@ advance time, and check the cluster. The test runs only in the simulator. Hypoth
 prints the calls that reproduce it.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """Change members while OVN_VERSION_COMPATIBILITY is set, as it is with Kube-OVN's chart v2."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY

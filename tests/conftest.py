@@ -1,7 +1,5 @@
 """Fixtures for all tests of the harness."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

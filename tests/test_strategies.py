@@ -1,7 +1,5 @@
 """Tests that the Hypothesis strategies generate valid cases and shrink to the simplest one."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import find, given, settings
 

@@ -1,7 +1,5 @@
 """Tests for schedules (``Tape``): default choices, replay, edits and parsing."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

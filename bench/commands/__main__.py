@@ -1,7 +1,5 @@
 """Measure the cases, and print the worst CPU ratio first. Exit with code 1 if a command fails."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

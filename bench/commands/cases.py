@@ -1,7 +1,5 @@
 """The measurements. Each one compares two runs, because only ratios carry over to another machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Generate the benchmark's inputs. Each function takes a size, and writes its files to the current directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -4,8 +4,6 @@ Run ``python -m bench.first_failure [--half tuning|unseen] [--checkout DIR] [--b
 its default options and one process. The budget is its timeout in CPU seconds.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

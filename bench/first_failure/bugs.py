@@ -1,7 +1,5 @@
 """The procedures of the benchmark. Each passes without faults, and fails with some single fault."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ The gate's clock is replaced with the CPU time, so that other work on the machin
 file is executed with another checkout in PYTHONPATH, so it must not import from ``bench``.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

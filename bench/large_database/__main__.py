@@ -4,8 +4,6 @@ Run ``python -m bench.large_database --ports 60000`` as root, on an otherwise id
 requirements. One cluster goes through the chosen operations in order, while an independent client writes to it.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -29,7 +27,7 @@ LONG_PAUSE = 3.0
 QUIET_SECONDS = 10.0
 """The time without a long pause or a busy program that separates two operations."""
 
-Result = tuple[int, str, Usage | None]
+type Result = tuple[int, str, Usage | None]
 
 
 class Benchmark:

@@ -1,7 +1,5 @@
 """Find the causes of pauses in the servers' logs, in their network traffic and in the commands that ovnswap ran."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import threading

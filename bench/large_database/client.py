@@ -8,8 +8,6 @@ servers' sockets. It runs until its standard input is closed, and prints one lin
 - ``copied NUMBER TIME``: ovn-northd's copy of that address set in sb contained NUMBER.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -4,8 +4,6 @@ The lab serves the Kubernetes API on loopback. Scripts that read a database run 
 instead of the lab's interpreter, so that their time and memory can be measured.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Build nb for a number of pods, and let the real ovn-northd generate sb from it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ The search is breadth-first over :class:`bench.model_checker.model.MembershipMod
 A counterexample is described as actions that an operator can read. Servers are named s1, s2 and so on.
 """
 
-from __future__ import annotations
-
 import time
 from array import array
 from collections.abc import Iterator, Sequence

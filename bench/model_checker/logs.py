@@ -4,8 +4,6 @@ Entry 0 is the cluster's initial snapshot, with term 0 and the first configurati
 servers. Logs are numbered in order of first use, so a search produces the same numbers in every process.
 """
 
-from __future__ import annotations
-
 from itertools import permutations
 
 NO_OP, WRITE, CHANGE = range(3)

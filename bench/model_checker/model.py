@@ -13,8 +13,6 @@ intact disk is equivalent to a partition, so crashes matter only for rules that 
 have notified it. Knowing less would only prevent changes, except as described for :attr:`Rules.in_force`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import combinations, groupby, permutations, product

@@ -1,7 +1,5 @@
 """Format certificates and violations as text."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 from bench.model_checker.checker import Certificate, Violation

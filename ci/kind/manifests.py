@@ -5,8 +5,6 @@ Names, labels, init containers, environment variables, probes, strategies and ho
 the containers use the lab's image. Release-specific settings come from the release's profile in fake_kube.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys
@@ -18,7 +16,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from fake_kube.kube_ovn import CENTRAL, workloads
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
 
-Object = dict[str, Any]
+type Object = dict[str, Any]
 
 
 def main() -> None:

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Print a Kube-OVN release's rules as shell variables, for the lab's start script: ``release_rules.py v1.13.15``."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

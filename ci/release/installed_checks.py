@@ -3,8 +3,6 @@
 A compiled wheel must behave like the pure one, except that ``rehearse`` and ``gate`` are faster.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import json

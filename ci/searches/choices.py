@@ -4,8 +4,6 @@ A seed describes another input as soon as its generator gets a new option or wei
 meaning, or fails to load.
 """
 
-from __future__ import annotations
-
 import enum
 import random
 from collections import defaultdict

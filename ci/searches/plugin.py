@@ -1,7 +1,5 @@
 """Give each search its cases, and collect their results. The checkout's conftest.py loads this pytest plugin."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Generator, Mapping

@@ -1,7 +1,5 @@
 """One state of a search, and the files in which states are stored."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Iterable, Sequence
@@ -13,7 +11,7 @@ from ci.searches.choices import RecordedRandom, StateDoesNotLoad, name_options
 DIRECTORY = "tests/data/states"
 """Each search has a file ``NAME.jsonl`` in this directory, with one state per line."""
 
-State = dict[str, Any]
+type State = dict[str, Any]
 
 
 def load_states(root: Path, search: str) -> list[State]:

@@ -1,7 +1,5 @@
 """Add up the results of each search, save them with the report, and describe them."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections import Counter, defaultdict

@@ -9,8 +9,6 @@ Run them from the root of the repository:
     ovnswap gate examples.procedures.from_steps:add
 """
 
-from __future__ import annotations
-
 from harness import ClusterView, Plan, Refused
 from harness.cluster import DATABASES, health, rollout_order
 from harness.procedures import steps

@@ -6,8 +6,6 @@ Run them from the root of the repository:
     ovnswap gate examples.procedures.maintenance:remove
 """
 
-from __future__ import annotations
-
 import dataclasses
 
 from harness import ClusterView, Plan

@@ -7,8 +7,6 @@ Run these commands in the directory that contains runbooks/:
     ovnswap gate runbooks.ours:remove
 """
 
-from __future__ import annotations
-
 from harness import ClusterView, MemberChange, Plan
 from harness.cluster import Database
 from harness.procedures import guarded, steps

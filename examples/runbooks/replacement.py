@@ -6,8 +6,6 @@ Put your own steps between the blocks. Run these commands in the directory that 
     ovnswap gate runbooks.replacement:replace
 """
 
-from __future__ import annotations
-
 from harness import ClusterView, MemberChange, Plan
 from harness.procedures import guarded, steps
 

@@ -1,7 +1,5 @@
 """The top-level ``ovnswap`` command. It loads the subcommands and maps errors to messages and exit codes."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import gc

@@ -1,7 +1,5 @@
 """Prompts, progress display and final output of the commands that apply, resume and abort a change."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Run the gate on a controller, print its progress and save the logs of failed runs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

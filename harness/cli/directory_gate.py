@@ -1,7 +1,5 @@
 """``ovnswap gate DIRECTORY`` and ``gate --base``: gate the selected procedures, and write one report for all."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """End a rehearsal or a gate: print the result, write the reports, and select the exit code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -9,7 +7,7 @@ from pathlib import Path
 from harness.errors import BadInput, ExitCode
 lazy from harness.cli.output import ReaderGone, print_message, write_with_fallback
 
-ReportWriter = Callable[[], None]
+type ReportWriter = Callable[[], None]
 """A function that writes report files. It raises OSError with the name of the file that it cannot write."""
 
 

@@ -1,7 +1,5 @@
 """Decide whether ``ovnswap rehearse`` executes the text of an export, and report it if only the steps are tested."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Store the failed runs of ``ovnswap gate``, and write its report files and its job summary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Help formatting. ``-h`` shows two examples and the most common options, and ``--help-all`` shows all options."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import click

@@ -1,7 +1,5 @@
 """Signal handling. The first signal stops a run cleanly, and a second does not interrupt the removal of a lab."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from itertools import count
 from types import FrameType

@@ -1,7 +1,5 @@
 """``ovnswap rehearse --backend kind``: run a few cases on real pods, next to the simulator's predictions."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager

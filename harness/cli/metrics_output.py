@@ -1,7 +1,5 @@
 """The output of ``ovnswap status -o prometheus``, which is also written if the cluster cannot be read."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 from pathlib import Path

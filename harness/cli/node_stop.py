@@ -1,7 +1,5 @@
 """``ovnswap check stop`` and ``ovnswap apply stop``: decide whether nodes may go down, and prepare their stop."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Sequence

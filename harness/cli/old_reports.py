@@ -4,8 +4,6 @@ The ``--report`` directory may also hold the user's files, and names such as ``j
 therefore deleted only if it starts like the report of that name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

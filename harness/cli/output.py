@@ -1,7 +1,5 @@
 """Output for all commands. Data goes to stdout and messages to stderr. A closed pipe is not reported as an error."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

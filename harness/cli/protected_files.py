@@ -1,7 +1,5 @@
 """Prevent a command's output from overwriting one of its inputs or a kubeconfig."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Run a rehearsal for a command, show its progress, print the result and write the ``--report`` files."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress

@@ -4,8 +4,6 @@ A record has the values of a simulated case, including its cluster and any fixed
 backend, and only the name and the digest of the user's code. A downloaded record is untrusted input.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Run ``ovnswap rehearse --as-is`` with faults: the gate's cases for a program, on the selected lab."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ operation's argument. If a message mentions a command without meaning it to be r
 the clause with it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence

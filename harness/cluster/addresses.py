@@ -1,7 +1,5 @@
 """Helpers for OVSDB addresses such as ``tcp:[10.0.0.1]:6643``, ``ssl:10.0.0.1:6643`` and ``unix:s1.raft``."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from functools import lru_cache

@@ -6,8 +6,6 @@ has at-least-once semantics (ovsdb(7), Understanding Cluster Consistency). Only 
 exist.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from itertools import pairwise

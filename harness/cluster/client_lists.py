@@ -8,8 +8,6 @@ The OVN_DB_IPS of ovs-ovn-dpdk does not count. Its ovn-controller connects to th
 updates it and no check compares it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Every route runs this script. ``collect.sh`` has a copy, because it must also work as a single file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum

@@ -8,8 +8,6 @@ advice names both the client ports and the Raft ports, because a firewall that b
 others too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

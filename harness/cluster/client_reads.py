@@ -5,8 +5,6 @@ with a lower one (``min_index`` in the IDL: "clustered database server has stale
 include every row from earlier reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import Database

@@ -6,8 +6,6 @@ The times and the memory were measured with ``bench.large_database``. Other hard
 by a factor of two or more.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ first server. If that server loses its log and receives the snapshot again, it c
 without the earlier entries, so comparing terms and indexes would prefer it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -23,7 +21,7 @@ from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, Data
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
 
-FileInspector = Callable[[str], NodeFiles | None]
+type FileInspector = Callable[[str], NodeFiles | None]
 """A function that takes a node name and returns the node's database files, or None if it cannot inspect them.
 
 An argument of the form ``NODE/FILE`` also reads the content of that file, even if it would normally be skipped.

@@ -4,8 +4,6 @@ This module finds out why a container has terminated or fails to start, and deci
 present state of a cluster. Live and pasted input share these rules.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

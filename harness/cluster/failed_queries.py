@@ -7,8 +7,6 @@ errors. Every failure therefore leaves a server's state unknown, unless :func:`i
 shows whether such a server is alive, and the other predicates for these errors must not decide that.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

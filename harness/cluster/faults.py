@@ -1,7 +1,5 @@
 """Fault kinds, their properties, and timed fault plans."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto

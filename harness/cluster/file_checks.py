@@ -7,8 +7,6 @@ that cluster.
 A damaged or missing file is recorded in the server's storage status, which makes a repair rebuild that database.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -17,7 +15,7 @@ from harness.cluster.database_copy import read_log
 from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.view import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, NodeFiles, Report
 
-FileReading = DatabaseCopy | FileProblem
+type FileReading = DatabaseCopy | FileProblem
 
 _EXIT_STATUS_PATTERN = re.compile(r"^exit (\d+)\n?\Z", re.MULTILINE)
 _CLUSTER_ID = re.compile(r"^[0-9a-f-]{36}$", re.MULTILINE)

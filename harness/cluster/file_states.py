@@ -1,7 +1,5 @@
 """Types that state what is known about a node's database files, and from which source."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Predict how each step of a plan affects quorum."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health

@@ -4,8 +4,6 @@ The rules follow from how OVSDB changes membership. Query every server instead o
 only if a single leader has committed an entry in its own term and no other change is pending.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from itertools import combinations

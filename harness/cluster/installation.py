@@ -4,8 +4,6 @@ Unsupported modes, such as a single server on a volume or a hosted control plane
 identifies them. These functions are pure, so the object can come from an API server or a file.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, placement

@@ -7,8 +7,6 @@ The ``helm upgrade`` command stores a member list in Kube-OVN's release, and cha
 two charts silently ignores the other's keys, so advice about a Helm value always names both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

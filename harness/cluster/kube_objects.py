@@ -1,7 +1,5 @@
 """Convert Kubernetes JSON objects to the harness's types. These functions do not contact the API server."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import re

@@ -1,7 +1,5 @@
 """Differences between Kube-OVN releases that affect membership changes (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import re
 
 _RELEASE_PATTERN = re.compile(r"v?1\.(\d+)\.(\d+)")

@@ -7,8 +7,6 @@ OVS logs a failing disk and a client's disconnect at the same level. A line abou
 therefore a fault even as a warning, and a line about a connection is not. The level decides only for unknown modules.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import datetime

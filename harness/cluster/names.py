@@ -4,8 +4,6 @@ Both the steps and the executors use these constants. User-supplied names are va
 commands. See "Object Names and IDs" and "Labels and Selectors" in the Kubernetes documentation.
 """
 
-from __future__ import annotations
-
 import re
 
 CONTROLLER = "kube-ovn-controller"

@@ -62,8 +62,6 @@ replacement or an addition. The printed commands include them only where a leade
 A lock transfer is not a step, so saved plans get it too. If it fails, the run continues without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, rollout_order

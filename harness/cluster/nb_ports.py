@@ -15,8 +15,6 @@ At its start, kube-ovn-controller deletes a switch that has no Subnet, but keeps
 (pkg/controller/gc.go). The router then sends the traffic for a later subnet with the same range to the old port.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import sys

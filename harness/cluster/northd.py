@@ -10,8 +10,6 @@ The probe interval in NB_Global is authoritative. Kube-OVN copies OVN_NORTHD_PRO
 node starts without a leader (dist/images/start-db.sh), so the variable can differ from it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -3,8 +3,6 @@
 One simulated worker is the stand-in for the omitted ones, which are assumed to be in its state.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster.rollout_order import is_updated

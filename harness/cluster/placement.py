@@ -3,8 +3,6 @@
 See "Assigning Pods to Nodes" and "Taints and Tolerations" in the Kubernetes documentation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Node, installers

@@ -1,7 +1,5 @@
 """The result of a preflight check, and the operator's decision that a specific finding must not block a change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
@@ -96,7 +94,7 @@ class UnreadCopies:
     start: str
 
 
-AdviceKind = Advice | OutputRequest | UnresponsivePod | FileComparison | CopyRecovery | UnreadCopies
+type AdviceKind = Advice | OutputRequest | UnresponsivePod | FileComparison | CopyRecovery | UnreadCopies
 """The kind of a suggested fix, with the parts that are needed to adapt it or to combine it with another fix."""
 
 

@@ -8,8 +8,6 @@ A symptom cannot replace a template, because it is lost when the message is embe
 timeout error.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from string import Formatter

@@ -6,8 +6,6 @@ Fields such as ``Plan.verb`` and ``Plan.procedure`` have the type ``str``, becau
 and because users name their own procedures. Compare them with ``==`` or ``in``, never with ``is``.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Protocol
 

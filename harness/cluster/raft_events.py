@@ -5,8 +5,6 @@ checks the same data. The events of one file are always in chronological order. 
 the events of different files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

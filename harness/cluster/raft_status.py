@@ -10,8 +10,6 @@ Future releases may print more lines. Above ``Servers:``, a line of the form ``U
 line with parentheses in its value is never skipped, because it may name a server with a pending change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -128,8 +126,8 @@ def has_no_cluster(error: str) -> bool:
 
 # -- line formats ---------------------------------------------------------------------------------------------------
 
-Fields = Mapping[str, Any]
-FieldBuilder = Callable[["re.Match[str]"], Fields]
+type Fields = Mapping[str, Any]
+type FieldBuilder = Callable[["re.Match[str]"], Fields]
 
 
 class Occurrence(Enum):

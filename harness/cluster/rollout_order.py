@@ -6,8 +6,6 @@ Ready most recently. Since 1.22, times are compared on a logarithmic scale with 
 and ``LogarithmicScaleDown``. If the version is unknown, both behaviors are considered possible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -20,8 +20,6 @@ A held rollout must not be left unattended. Its new pod is unavailable, so a cha
 delete that pod at once, in addition to the pod that a scale-down deletes. A paused rollout ignores the template.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -3,8 +3,6 @@
 Records are stored on the cluster's lock and in the journal, so that another operator can resume from any machine.
 """
 
-from __future__ import annotations
-
 import getpass
 import json
 import os

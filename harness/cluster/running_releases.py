@@ -4,8 +4,6 @@ A workload has several Kube-OVN releases while an upgrade is unfinished. A lab t
 releases from here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Versions, kube_ovn_releases

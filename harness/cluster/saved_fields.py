@@ -5,8 +5,6 @@ can therefore restore the value, whether it is ``resume`` on another machine, ``
 not contain the value, so their digests do not depend on it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

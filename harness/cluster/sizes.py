@@ -1,7 +1,5 @@
 """The sizes of a cluster's databases, the memory that ovn-central may use, and timeouts that grow with the size."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

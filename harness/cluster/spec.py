@@ -1,7 +1,5 @@
 """The specification of a lab cluster, the check that it lists no node twice, and the versions that a user specifies."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field, replace

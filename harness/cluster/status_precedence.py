@@ -9,8 +9,6 @@ output from different days, and the servers of a real cluster respond with diffe
 - If the order is unknown, the less healthy report wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cmp_to_key
@@ -165,7 +163,7 @@ def _has_restarted_empty(status: MemberStatus, others: Sequence[MemberStatus]) -
 
 # -- reports from other servers --------------------------------------------------------------------------------------
 
-PeerReport = tuple[ServerEntry, MemberStatus | None]
+type PeerReport = tuple[ServerEntry, MemberStatus | None]
 """A peer's configuration entry and its inferred status. The status is None if the peer is unresponsive."""
 
 

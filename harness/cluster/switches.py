@@ -10,8 +10,6 @@ of that key without a restart (``update_sb_db`` in controller/ovn-controller.c).
 A node's Chassis row remains in sb after the machine is removed, so a separate command deletes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -60,7 +58,7 @@ class SwitchRestarts:
     omitted_workers: int = field(default=0, repr=False, compare=False)
 
 
-SwitchReader = Callable[[], SwitchRestarts | None]
+type SwitchReader = Callable[[], SwitchRestarts | None]
 """A function that returns the restarts since it was created, or None if they were not measured."""
 
 

@@ -1,7 +1,5 @@
 """Determine whether Kube-OVN uses TLS, and check a member's certificates with openssl commands that read no key."""
 
-from __future__ import annotations
-
 import re
 
 from harness.cluster import CENTRAL, ClusterView

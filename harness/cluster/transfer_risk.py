@@ -5,8 +5,6 @@ peers. If leadership moves in between, it takes the successor for a second leade
 leader's container, which stops its nb and sb servers. On these releases, a transfer counts as a restart of the leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader

@@ -4,8 +4,6 @@ A Raft status reflects only one server's knowledge. A :class:`ClusterView` there
 queried server and does not merge them. Helpers that combine reports indicate this in their names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum

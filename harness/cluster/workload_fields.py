@@ -8,18 +8,16 @@ documentation and the exports of ovnswap before 0.8.0 use that form. The copy ha
 rollout replaces every pod in which it differs from the template.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-Object = Mapping[str, Any]
+type Object = Mapping[str, Any]
 
 ADDRESS_VARIABLES = ("NODE_IPS", "OVN_DB_IPS")
 
-OtherAddresses = Mapping[str, Mapping[str, str]]
+type OtherAddresses = Mapping[str, Mapping[str, str]]
 """The address variables of each container and init container except the main one, by the container's name."""
 
 _CHART_AND_VERSION = re.compile(r"(?P<chart>kube-?ovn)-(?P<version>v?\d+\.\d+\.\d+[\w.+-]*)", re.ASCII)

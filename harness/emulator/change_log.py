@@ -1,7 +1,5 @@
 """Record the commands that a script runs and the requests that change the cluster."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import Counter

@@ -4,8 +4,6 @@ API objects have wall-clock timestamps, regardless of the cluster's speed. The a
 match the ages that the API server prints.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -5,8 +5,6 @@ expected to succeed, and prints the same output as kubectl. For any other comman
 before making a change, so that the caller can fall back to the real kubectl.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

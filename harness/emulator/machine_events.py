@@ -1,7 +1,5 @@
 """Simulate infrastructure events, such as node reboots. Events are defined in TOML and run in simulated time."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping

@@ -4,8 +4,6 @@ The shell starts no processes, and scripts cannot open files on the host. A scri
 that it is given.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

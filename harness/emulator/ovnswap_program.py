@@ -5,8 +5,6 @@ while a shutdown is pending. The program runs outside the sandbox, so it must ne
 procedure.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass

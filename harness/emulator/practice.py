@@ -1,7 +1,5 @@
 """Set up a practice session in a lab, inject faults, and evaluate the result."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

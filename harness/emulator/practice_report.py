@@ -1,7 +1,5 @@
 """Report the result of a practice session as terminal output or as an HTML page like that of ``apply --report``."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Sequence

@@ -3,8 +3,6 @@
 Kubernetes objects are always simulated. The processes and files on the nodes may be real.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from typing import Any, Protocol
 

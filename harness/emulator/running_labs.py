@@ -3,8 +3,6 @@
 Each directory is named after the lab's process ID. The client is used from the lab's shell or from another terminal.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

@@ -3,8 +3,6 @@
 The files are named relative to the script's directory, such as ``lib/common.sh`` or ``../lib/common.sh``.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 

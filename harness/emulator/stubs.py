@@ -4,8 +4,6 @@ The stubs belong to a whole command, because its analysis and all of its runs mu
 :func:`use_stubs` selects them. An object that is sent to a worker process stores them, and selects them again there.
 """
 
-from __future__ import annotations
-
 import posixpath
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The lab never runs a pod's command, and a pod needs no privilege to reach the AP
 deletes every member would succeed without any effect, so the lab reports each command that is not known to be harmless.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -7,8 +7,6 @@ interactive shell puts each job into its own process group. On Linux, orphans ar
 variable that they inherit.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

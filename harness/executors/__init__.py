@@ -11,8 +11,6 @@ Start with ``backend.py``, which lists what a backend must provide. Then read th
 ``tests/executors/kube/test_changes.py``.
 """
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 A backend provides Kubernetes objects, access to the database servers and to the nodes' directories, and a clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
@@ -12,7 +10,7 @@ from harness.cluster import Database, Report
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Reply
 
-Object = Mapping[str, Any]
+type Object = Mapping[str, Any]
 
 FIELD_MANAGER = "ovnswap"
 """The field manager name that identifies ovnswap's changes in an object's ``managedFields``."""

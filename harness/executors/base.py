@@ -1,14 +1,12 @@
 """The executor code that all backends share. It reads and changes Kubernetes objects through a :class:`Backend`."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from operator import is_
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from harness.cluster import (
     CENTRAL,
@@ -292,9 +290,6 @@ def build_unrestricted_env_patch(workload: Object, variable: str, value: str) ->
     return {"template": {"spec": patch}} if patch else None
 
 
-T = TypeVar("T")
-V = TypeVar("V")
-
 ROLLOUT_STATUS_TIMEOUT = 5.0
 """The timeout for querying a server's status while ovn-central is being rolled out, in seconds.
 
@@ -343,7 +338,7 @@ class ClusterExecutor(Backend, ABC):
     @abstractmethod
     def timing(self) -> Timing: ...
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         deadline = self.now() + timeout
         while True:
             result = condition()
@@ -435,7 +430,7 @@ class ClusterExecutor(Backend, ABC):
                     central = newest if parsed[0].name == CENTRAL else central
         return workloads, central
 
-    def _list_parsed(
+    def _list_parsed[V](
         self, kind: str, parse: Callable[..., V], *args: object, labels: str = ""
     ) -> list[tuple[Object, V]]:
         """List the objects of a kind, each paired with the result of ``parse(item, *args)``.

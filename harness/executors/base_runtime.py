@@ -4,8 +4,6 @@ The ``sim`` backend adds simulated files, servers and links, and the ``ovsdb`` b
 uses threads, callers must hold the clock's lock.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -30,9 +28,9 @@ SIGKILL_EXIT_CODE = 137
 CLIENT = "client"
 """The name of the host that runs the clients. It is not a node."""
 
-ResultCallback = Callable[[object], None]
+type ResultCallback = Callable[[object], None]
 
-HostPair = tuple[str, str]
+type HostPair = tuple[str, str]
 """A (sender, receiver) pair. Each element is a node name or :data:`CLIENT`."""
 
 

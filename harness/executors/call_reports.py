@@ -3,8 +3,6 @@
 The reporting is part of the lab's class. A method that was saved before the observer was attached reports too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -32,7 +30,7 @@ class LabCall:
         return self.implementation(self.lab, *self.ordered, **self.options)
 
 
-CallObserver = Callable[[LabCall], Any]
+type CallObserver = Callable[[LabCall], Any]
 """A function that receives a call, and returns the call's result."""
 
 _observers: dict[int, CallObserver] = {}

@@ -1,13 +1,11 @@
 """Code shared by the ``sim`` and ``ovsdb`` executors, which both run their servers under a simulated Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import product
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
@@ -81,11 +79,8 @@ class LocalObjects:
         return StepFailed(f"{what}: {failure.reason}")
 
 
-R = TypeVar("R", bound=BaseRuntime[Any, Any])
-
-
 # With a type parameter list, mypyc 2.5 puts Generic before the generic base class, and the import fails.
-class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
+class FakeKubeExecutor[R: BaseRuntime[Any, Any]](ClusterExecutor):
     """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
     _client: LabClient

@@ -1,7 +1,5 @@
 """Transfer leadership to arrange a lab's initial state, without the side effects that a procedure has to expect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

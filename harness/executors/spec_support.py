@@ -1,7 +1,5 @@
 """Decide whether a backend can provide the lab that a :class:`ClusterSpec` describes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster import DATABASES

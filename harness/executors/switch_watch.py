@@ -1,7 +1,5 @@
 """Pass the events of the simulated Kubernetes to a counter of switch restarts."""
 
-from __future__ import annotations
-
 from fake_kube.cluster import Cluster
 from fake_kube.store import WatchEvent
 from harness.cluster.switches import SWITCH_APPS, RestartCounter, Switch, SwitchPod, SwitchRestarts

@@ -5,8 +5,6 @@ does not depend on a running database server, and survives a recovery. Only a pl
 other plans use the Raft cluster IDs. ``pin_cluster`` in ``functions/`` makes the same check in a script.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cache

@@ -8,8 +8,6 @@ Printed commands record no run of their own, so one command closes the recorded 
 ``status`` would advise resuming the reversed run, and ``resume`` would make its change again.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ member will lead, and one transfer can pass the leadership to the sender of the 
 that a command may ask to transfer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -62,7 +60,7 @@ from harness.util.quoting import clean, word
 
 _MAX_TRANSFERS = 16
 
-PrintedCommand = StepCommand | RuleCheck
+type PrintedCommand = StepCommand | RuleCheck
 """A step's own command, or a check that an export adds. ``str()`` returns the line to print."""
 
 

@@ -1,7 +1,5 @@
 """Export a plan as a Markdown runbook. Each step has commands, a checkbox, a rollback and its fault tolerance."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Embeds a plan as data in an exported runbook or script, so that ovnswap can read the export back and detect edits."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

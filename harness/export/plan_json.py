@@ -1,7 +1,5 @@
 """Export a plan as JSON, with the commands, the rollback and the forecast of each step."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ plan, which has the same checks as any other plan.
 ``tests/export/test_printed_rollbacks.py`` stops at each step and follows the printed rollback.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile

@@ -11,8 +11,6 @@ The script checks its RBAC permissions before its first change. A permission is 
 script only warns if it cannot record its progress.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

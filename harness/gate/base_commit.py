@@ -4,8 +4,6 @@ A baseline must get its libraries and settings from its own commit, so the whole
 directory. Git only gets temporary indexes, so the user's repository and working tree stay unchanged.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The result of checking the built-in interpreter against real bash, and its form in reports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

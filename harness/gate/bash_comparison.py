@@ -4,8 +4,6 @@ Commands take different amounts of simulated time in the sandbox. The comparison
 depends on timing: polls, retries, generated names and timestamps.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator

@@ -7,8 +7,6 @@ A ``helm rollback`` is usually in an error handler or in a runbook's section on 
 restores an earlier NODE_IPS but not the Raft members, so a procedure that changes the members must not pass with it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -6,8 +6,6 @@ gate cannot pass a change that was not evaluated.
 A procedure is also affected if its settings in ovnswap.toml, its cluster file, or a file that it reads has changed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

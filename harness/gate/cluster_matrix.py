@@ -12,8 +12,6 @@ The last hazard stalls sb only while an outdated pod holds ovn-northd's lock. An
 so another member leads sb than the one whose restart causes the election in nb.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 

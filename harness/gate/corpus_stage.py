@@ -6,8 +6,6 @@ because the gate looks for the bugs of the procedure under test. A scenario is u
 (``guarded``) is expected to pass it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace

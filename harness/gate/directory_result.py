@@ -1,7 +1,5 @@
 """The result of gating the procedures of a directory, and the rules for its overall verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

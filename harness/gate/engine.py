@@ -1,7 +1,5 @@
 """Run the gate on one subject. A :class:`Driver` supplies the parts that depend on the kind of subject."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace

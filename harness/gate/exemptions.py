@@ -4,8 +4,6 @@ A control run injects the same faults into an idle cluster. A run that ends with
 control run does too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cache
@@ -25,7 +23,7 @@ from harness.rehearsal.faults.catalogue import OUT, OperatorFault
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 
-ExemptionCheck = Callable[[str, RunSummary], str]
+type ExemptionCheck = Callable[[str, RunSummary], str]
 """A function that takes a stage name and a failed run. It returns why the run is exempt, or "" if it is not."""
 
 PAIR_NEEDS_REPAIR = "a run with two faults is allowed to need manual repair"

@@ -4,8 +4,6 @@ They select the releases on which an export's commands are meant to run, and giv
 that cannot be simulated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

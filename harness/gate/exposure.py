@@ -1,7 +1,5 @@
 """Measure a procedure's exposure (:mod:`harness.rehearsal.exposure`) for each tested cluster size, and format it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ No case is dropped. Two cases with the same fault and the same cluster state oft
 steps that follow differ.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A gap makes the verdict inconclusive. Unlike a timeout, it belongs to the proced
 help. A pull request can therefore inherit or approve a gap, as it can a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

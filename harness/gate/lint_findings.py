@@ -4,8 +4,6 @@ A file does not pass if one of its changes was not simulated. The fault-free run
 predict damage without a fault.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ The gate runs a saved or exported plan on simulated clusters, whose nodes have o
 are reported with those of the user's plan.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Replay a simulated failure on real ovsdb-server processes, and decide whether the replay confirms it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

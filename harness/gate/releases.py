@@ -4,8 +4,6 @@ Each release that the team has not ruled out gets one fault-free run, and a fail
 repeats the procedure's first case. Nothing else differs, so the releases are the cause of a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

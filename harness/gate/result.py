@@ -1,7 +1,5 @@
 """The gate's result for one procedure, runbook, script or controller, and the rules that determine its verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

@@ -4,8 +4,6 @@ A list depends neither on the time, nor on the number of workers, nor on the bas
 type at each step, on each cluster size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 

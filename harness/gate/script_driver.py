@@ -1,7 +1,5 @@
 """The gate's drivers for handwritten runbooks and scripts. Faults are injected at the changes that they make."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

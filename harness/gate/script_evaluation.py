@@ -7,8 +7,6 @@ and recoveries also examine the commands that ran.
 A command that the lab skipped can leave the run without a result, and is reported.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

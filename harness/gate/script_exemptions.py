@@ -1,7 +1,5 @@
 """Decide for each failed run of a script or runbook whether it is exempt from failing the gate."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

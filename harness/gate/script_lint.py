@@ -1,7 +1,5 @@
 """Lint a program by running it, because its source may not show which changes it makes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Find the nodes that a program needs by running it, because it may compute their names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

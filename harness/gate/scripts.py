@@ -1,7 +1,5 @@
 """A script or runbook that runs in a lab: its cluster, its faults, and the requirements for testing it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -67,7 +65,7 @@ FAILED_CALL = "failed-call"
 """The fault that makes one call of the script fail."""
 
 SCRIPT_REQUEST = PlanRequest(ProcedureName.SCRIPT, "run", "")
-RerunCallback = Callable[[ClusterSpec, int], ScriptRun]
+type RerunCallback = Callable[[ClusterSpec, int], ScriptRun]
 """A callback that reruns the program on the given cluster without faults.
 
 The second argument is the number of cluster changes after which to stop the program, or 0 to let it finish.

@@ -3,8 +3,6 @@
 The depth is a fixed list of cases, from which ``--runs``, ``--faults`` and ``--shard`` select.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -12,7 +10,6 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
 
 from harness.cluster import Versions
 from harness.errors import BadInput
@@ -23,7 +20,6 @@ from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.single_run import RunSummary
 
-T = TypeVar("T")
 MAX_SHARDS = 256
 """The largest number of shards. It is also the limit for a job matrix in GitHub Actions."""
 _FAULT_NUMBERS = {name: number for number, name in enumerate(SELECTABLE_FAULTS)}
@@ -65,7 +61,7 @@ class Shard:
             raise BadInput(f"invalid value for --shard: {text!r}", why=why, todo="for example: --shard 1/4")
         return cls(int(match[1]), int(match[2]))
 
-    def select(self, cases: Iterable[T]) -> Iterator[T]:
+    def select[T](self, cases: Iterable[T]) -> Iterator[T]:
         return islice(cases, self.number - 1, None, self.count)
 
     def includes(self, fault: PlannedFault) -> bool:

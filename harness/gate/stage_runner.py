@@ -1,7 +1,5 @@
 """Run the cases of the gate's stages, and count their results."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import deque
@@ -39,9 +37,9 @@ from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
 from harness.util.timeout import describe_timeout
 
-StageRun = tuple[str, ClusterVariant, RunSummary]
-RunCases = Callable[[Iterator[Case]], Iterable[RunSummary]]
-GateProgressCallback = Callable[[str, int, int], None]
+type StageRun = tuple[str, ClusterVariant, RunSummary]
+type RunCases = Callable[[Iterator[Case]], Iterable[RunSummary]]
+type GateProgressCallback = Callable[[str, int, int], None]
 """A progress callback, called after each run with the stage name and the total numbers of runs and failures."""
 
 

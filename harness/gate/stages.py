@@ -3,8 +3,6 @@
 Each stage takes cases from the test clusters in turn, so that its first cases already sample them evenly.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -42,7 +40,7 @@ OLD_FILES_INDEX = 2
 _CASES_PER_TURN = 8
 """The number of single faults that each cluster gets in turn. They share the simulation up to their faults."""
 
-Combination = tuple[int, int, str]
+type Combination = tuple[int, int, str]
 """The unit of coverage: a cluster size, a step and a fault type."""
 
 
@@ -67,7 +65,7 @@ class StageCase:
         return self.variant.members, fault.step, fault.fault_name
 
 
-CaseGenerator = Callable[[], Iterator[StageCase]]
+type CaseGenerator = Callable[[], Iterator[StageCase]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Find the value of ``max-stall`` that accepts the write stalls of all runs without a fault."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

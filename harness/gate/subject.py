@@ -3,8 +3,6 @@
 The subject comes from a file, or is a built-in or Python procedure that is selected by name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import closing

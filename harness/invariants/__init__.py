@@ -7,8 +7,6 @@ Start with ``base.py``, which lists the events that a property can observe, then
 ``docs/reference/rehearsals.md`` has the table of the properties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.invariants.actions import OperatorAction

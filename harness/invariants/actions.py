@@ -1,7 +1,5 @@
 """An operator's changes to the cluster, the servers that they remove or stop, and how one execution of a plan ended."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, ServerEntry, health, rollout_order

@@ -5,8 +5,6 @@ to report a violation. It can observe the records that Raft servers write (in or
 :mod:`harness.invariants.raft_history`), the views and mutations during a procedure, and the end state.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -119,7 +117,7 @@ class RunNote:
         return self.text
 
 
-Reason = Violation | HealthProblem | RunNote
+type Reason = Violation | HealthProblem | RunNote
 """A reason for the verdict of a run. ``str()`` formats it for the user."""
 
 

@@ -3,8 +3,6 @@
 They include that clients can write, and that Kube-OVN's other workloads still use the databases after a procedure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

@@ -4,12 +4,9 @@ The monitor also records the Raft events that identify a known bug of OVSDB. The
 violations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto
-from typing import TypeVar
 
 from harness.cluster import ClusterView, Database
 from harness.cluster.health import majority
@@ -22,8 +19,7 @@ from harness.invariants.raft_history import RAFT_EVENT_KINDS, ServerHistory
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import property_id_for_error
 
-Hook = Callable[..., None]
-P = TypeVar("P", bound=Invariant)
+type Hook = Callable[..., None]
 _RAFT_IDS = frozenset(invariant.id for invariant in RAFT)
 
 
@@ -56,7 +52,7 @@ class Monitor:
         if violation.invariant in _RAFT_IDS and violation.database is not None:
             self.context.broken_raft.add(violation.database)
 
-    def get_property(self, kind: type[P]) -> P:
+    def get_property[P: Invariant](self, kind: type[P]) -> P:
         """Return the property of type ``kind``. Raise StopIteration if this monitor has none."""
         return next(prop for prop in self.properties if isinstance(prop, kind))
 

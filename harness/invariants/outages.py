@@ -3,8 +3,6 @@
 ``procedure/quorum.py`` evaluates these records.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -15,7 +13,7 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, ServerEffect
 from harness.cluster.runs.quorum import QuorumSample
 
-Server = tuple[Database, str]
+type Server = tuple[Database, str]
 """A database and the host of one of its servers."""
 
 FAULT_GRACE_SECONDS = 180.0

@@ -1,7 +1,5 @@
 """Raft's safety properties, which must hold regardless of the operator's actions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, health

@@ -5,8 +5,6 @@ grow with the length of the run. The model follows Raft (Ongaro 2014, figure 3.2
 ``ovsdb-tool check-cluster``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -26,8 +24,8 @@ from harness.cluster.raft_events import (
     TermRecorded,
 )
 
-Servers = Mapping[str, str]
-Hooks = tuple[Callable[..., None], ...]
+type Servers = Mapping[str, str]
+type Hooks = tuple[Callable[..., None], ...]
 
 RAFT_EVENT_KINDS = (
     *("open", "found", "term", "vote", "lead", "leader", "append", "configure", "cut", "commit", "settle", "conflict"),

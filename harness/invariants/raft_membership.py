@@ -1,7 +1,5 @@
 """Raft's safety properties for membership changes, server IDs and cluster IDs. :mod:`.raft` lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database

@@ -1,7 +1,5 @@
 """The state that all properties of a run share: the time, the Raft history, the procedure and the faults so far."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Measure the fault tolerance of nb and sb over time, from the running servers and the injected partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """Properties that check whether a run is a valid test: the model matches the files, and the faults had an effect."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -5,8 +5,6 @@ IDs. A paragraph that starts with a label such as ``Cause:`` sets that field of 
 paragraphs are its details. ``terminal.py`` formats an entry. It supports lists and code blocks, but no other Markdown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

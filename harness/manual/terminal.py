@@ -1,7 +1,5 @@
 """Format an entry of the catalogue for a terminal."""
 
-from __future__ import annotations
-
 import re
 
 from harness.manual import Entry

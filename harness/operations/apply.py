@@ -3,8 +3,6 @@
 If ovnswap runs in a pod, it refuses to remove the node of that pod.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The callbacks through which an operation asks for confirmation and reports progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A helper pod is a temporary pod that mounts a node's database directory. Checkin
 because admission policies, quotas or an unreachable kubelet can still block the plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING

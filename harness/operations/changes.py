@@ -4,8 +4,6 @@ An error before a plan starts is raised, such as :class:`BadInput`, :class:`Lock
 running plan, including a refusal by its preflight checks, is returned in the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace

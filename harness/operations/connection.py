@@ -1,7 +1,5 @@
 """Identify a real cluster, connect to it, and read its lock and database files."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass
 from pathlib import Path

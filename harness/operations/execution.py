@@ -1,7 +1,5 @@
 """Run a plan in a lab or on a real cluster and record its progress. In a lab, a client writes throughout the run."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

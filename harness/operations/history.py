@@ -1,7 +1,5 @@
 """Read a cluster's run records, and select the run to resume or roll back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Describe the change that is in progress or unfinished on a cluster, and how to resume it or roll it back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache

@@ -3,8 +3,6 @@
 One exec for each running ovn-central pod reads its server logs and checks its certificates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple

@@ -3,14 +3,11 @@
 The evidence consists of the user, each server's status before and after the run, and the checksums of the backups.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any
 
 from harness.cluster import ClusterView, run_record
@@ -22,7 +19,7 @@ from harness.report.run_history import find_step_number
 from harness.runner import journal
 from harness.runner.runner import Progress
 
-Event = Mapping[str, Any]
+type Event = Mapping[str, Any]
 
 
 def read_run_record(path: Path, uid: str | None = None) -> RunRecord:
@@ -65,7 +62,7 @@ def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
     return events, invalid_lines
 
 
-def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProxyType({})) -> RunRecord | None:
+def last_record(events: Sequence[Event], path: Path, untold: Event = frozendict()) -> RunRecord | None:
     """Return the record of the last run in ``events``, which were read from the journal ``path``.
 
     ``untold`` supplies default values for the record fields that the journal lacks. Return None if no run started, or

@@ -5,8 +5,6 @@ worker mounts the database directory. The check therefore uses ovn-central's log
 Nothing in Kube-OVN deletes them before it is uninstalled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Build the plan for the cluster's current state, and check it against a saved plan and a recorded rehearsal result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -4,11 +4,8 @@ The record shows whether a killed run must be resumed. It also keeps a restore o
 twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster.backups.restore_records import (
@@ -27,8 +24,6 @@ from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.util.quoting import quote_path
 
-T = TypeVar("T")
-
 REBUILD_VERBS = (PlanVerb.RESTORE, PlanVerb.RECOVER)
 
 
@@ -45,7 +40,7 @@ class EffectRecorder(ExecutorWrapper):
         self._save = save
         self._is_preparing_new_node = False
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         if not self._is_preparing_new_node:
             self._record_start()
         elif self._effect == NO_EFFECT:
@@ -103,7 +98,7 @@ class ProgressRecorder(ExecutorWrapper):
         self._step: Step | None = None
         self._has_scaled = False
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         record, method = self.record, action.method_name
         if method == "set_aside" and record.verb == PlanVerb.RESTORE:
             self._update(replace(record, has_changed_files=True))

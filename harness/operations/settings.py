@@ -1,7 +1,5 @@
 """The settings of a run, and the default location of its journal."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ A safe point is a point between two steps at which the cluster can safely stay i
 changed anything yet can also stop at any other point, because it leaves the cluster as it found it.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Mapping

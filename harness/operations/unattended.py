@@ -6,8 +6,6 @@ confirms the change. The exit code tells the supervisor whether to retry. It mus
 override a requested stop.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster import run_record

@@ -7,8 +7,6 @@ A run can continue after one of its Node objects was deleted, as cloud controlle
 ``--gone`` of a node that has returned is withdrawn, because its files may have newer rows since then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from enum import Enum

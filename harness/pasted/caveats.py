@@ -3,8 +3,6 @@
 Output is stale if a later change or fault in the input affects it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -12,8 +12,6 @@ To find those problems, the same diagnosis runs on the cluster and on the lab. A
 change here.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 A failed request is not an empty result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Determine which parts of a cluster a command may have changed, which makes earlier output about them stale."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex
@@ -11,7 +9,7 @@ from harness.shell.cmdline import bash_grammar
 from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
 
-Parts = frozenset[str]
+type Parts = frozenset[str]
 """A set of the parts of a cluster that pasted output can describe.
 
 The parts are the databases ``nb`` and ``sb``, the pod list (:data:`PODS`) and the node list (:data:`NODES`).

@@ -3,8 +3,6 @@
 The pod messages come from the output of ``kubectl describe`` and ``kubectl get events``.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Collect the facts from all inputs, each with its source, before they are merged."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

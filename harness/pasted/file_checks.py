@@ -1,7 +1,5 @@
 """Find the results of ``ovsdb-tool`` checks of the database files, and add any damage to the servers' statuses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

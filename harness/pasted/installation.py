@@ -1,7 +1,5 @@
 """Derive Kube-OVN's objects from the input, using the installer's defaults for anything that is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Detect changes and faults in a terminal log: mutating commands, their output, and remarks about problems."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple

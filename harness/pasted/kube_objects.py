@@ -4,8 +4,6 @@ A list may have thousands of objects, of which few are relevant. JSON is decoded
 slower to decode, so irrelevant objects are skipped without decoding them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -21,7 +19,7 @@ from harness.errors import BadInput
 from harness.pasted.kubectl_tables import NodeRow, PodRow
 from harness.pasted.transcript import CommandSection, InputLocation
 
-Object = Mapping[str, Any]
+type Object = Mapping[str, Any]
 
 KINDS = ("Node", "Pod", "Deployment", "DaemonSet", "StatefulSet")
 _KINDS_WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")

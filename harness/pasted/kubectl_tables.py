@@ -4,8 +4,6 @@ Rows are recognized by their format. The header, the namespace column and line p
 terminal wrapped is rejoined if there is only one valid way to do so.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

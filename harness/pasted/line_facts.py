@@ -4,8 +4,6 @@ A listing is the output of GNU or BusyBox ``ls``, of which only names and sizes 
 because their form depends on the locale and on ``--time-style``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The labels ovn-nb-leader and ovn-sb-leader are combined from several pod listing
 column, or imply them by selecting pods with ``-l ovn-nb-leader=true``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

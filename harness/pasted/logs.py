@@ -5,8 +5,6 @@ clients, ovn-northd and leader labels. :mod:`harness.cluster.log_lines` rates th
 and ovn-central.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Merge the gathered facts into one cluster view."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Parse the output of ``node-files.sh``, which describes the database files on one node."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Check that the output of ``node-files.sh`` is complete, because a lost line could hide the only copy of the data."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence

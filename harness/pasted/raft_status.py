@@ -1,7 +1,5 @@
 """Find each ``cluster/status`` output in a terminal log, and the errors that servers returned instead."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

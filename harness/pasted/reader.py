@@ -9,8 +9,6 @@ The input passes through these stages:
 5. :mod:`.merge` combines the results into one view.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Each storage status is assigned to its server, and the errors of servers that ca
 may use a second network for Raft, so its address can differ from that of its pod.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ Output belongs to a pod or host only if its command shows that. A repair kicks t
 must not be assigned to a member by default.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ A collection is the output of one run of the script. Its first line announces it
 because users edit these files.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A collection is the output of one run of ``collect.sh``. Only this module decide
 file's age, its file checks and its truncation never depend on different rules.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

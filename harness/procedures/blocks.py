@@ -5,8 +5,6 @@ fixed steps. It is the part of the guarded plan that ends when the block's resul
 gets the same order search and preflight checks, and can be planned again from any state of the change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum

@@ -3,8 +3,6 @@
 They model an operator who runs the documented commands and also kicks unresponsive members without investigating.
 """
 
-from __future__ import annotations
-
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput

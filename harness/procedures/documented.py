@@ -5,8 +5,6 @@ that the documentation has. The documentation does not describe a replacement, s
 by an addition.
 """
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo

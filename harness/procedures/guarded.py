@@ -12,8 +12,6 @@ Other sizes, releases and states can need other steps. :mod:`harness.procedures.
 ``docs/explanation/design.md`` explains how.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from functools import partial
 

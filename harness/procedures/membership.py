@@ -17,8 +17,6 @@ That procedure is intended for worker nodes. If it ran while the node was still 
 member that never returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 

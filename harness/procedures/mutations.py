@@ -4,8 +4,6 @@ A mutation identifies its step by class and parameters instead of by number. It 
 step if the plan is built again during a run, when the step numbers may differ.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -82,7 +80,7 @@ class _LeaderOnlyWrapper(_SkippingWrapper):
         return True
 
 
-OtherNode = tuple[str, str]
+type OtherNode = tuple[str, str]
 """The name and address of a node that the procedure does not target."""
 
 

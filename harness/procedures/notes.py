@@ -9,8 +9,6 @@ The other notes cover a plan that stops ovn-central, a database that was replace
 ends early while kube-ovn-monitor is scaled to 0.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

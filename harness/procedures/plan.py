@@ -4,8 +4,6 @@ A plan is saved as JSON or YAML. Its fingerprint identifies the cluster by its U
 IDs. Its tasks are the notes that ask for work which a run does not do.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -6,8 +6,6 @@ the other nodes labeled, so their servers can start before the recovered one. Ei
 stuck in ``joining``.
 """
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.backups.restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector

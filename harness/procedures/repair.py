@@ -5,8 +5,6 @@ from the other members. The partial node failure procedure in Kube-OVN's "OVN DB
 without checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Represent a request for a procedure, and build the plan for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, fields, replace
 from functools import cache

@@ -4,8 +4,6 @@ Both methods keep the UUID of every row. The online method applies the differenc
 stops ovn-central and bootstraps a new Raft cluster from the file, because a large transaction would cause elections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -45,7 +43,7 @@ NETWORK_POLICY_NOTE = (
     "Pods that they isolate can be reached during that time"
 )
 
-BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
+type BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
 """A function that compares a backup with the running database."""
 
 _BACKUP_CHECK = "BACKUP-MISMATCH"

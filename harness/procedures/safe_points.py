@@ -1,7 +1,5 @@
 """Decide after which steps of a plan the cluster can stay as it is, without a run that watches its leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from enum import Enum

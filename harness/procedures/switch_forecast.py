@@ -4,8 +4,6 @@ A simulation has only a few nodes and the chart's update strategy. The forecast 
 instead, and the tests compare it with measured runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Read ovnswap.toml, in which a team states its cluster, and the arguments, size and stubs of each procedure."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Locate ovnswap.toml. This module is cheap to import, so a command outside a project does not load the parser."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Give the labs of the Python API the cluster that the project's ovnswap.toml states."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import wraps
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find Python procedures and their dependencies by parsing source files. Nothing is imported."""
 
-from __future__ import annotations
-
 import ast
 import os
 from collections.abc import Iterator

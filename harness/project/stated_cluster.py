@@ -1,7 +1,5 @@
 """The cluster that ovnswap.toml states, and the settings of each procedure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -4,8 +4,6 @@
 directly and prints their progress.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -170,7 +168,7 @@ class Rehearsal:
         return receipt.classify_coverage(self.tally, self.cells, self.stopped)
 
 
-ProgressCallback = Callable[[RehearsalTally, float], None]
+type ProgressCallback = Callable[[RehearsalTally, float], None]
 """A callback that receives the accumulated results and the elapsed seconds after each run."""
 
 

@@ -6,8 +6,6 @@ A case can execute the text of an exported plan instead of the plan's steps. :cl
 The implementation needs the lab's shell, so it is in :mod:`harness.runbooks.execution`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field, replace

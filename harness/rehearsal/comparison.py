@@ -8,8 +8,6 @@ described. It then runs in the simulator and on that lab, from the same initial 
 particular backend.
 """
 
-from __future__ import annotations
-
 import math
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Create the control runs that must bring the cluster into a certain state before they inject their fault."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from typing import cast

@@ -33,8 +33,6 @@ used, unless more members than that were running at injection time. The idle clu
 A procedure that stops too many members therefore cannot blame the fault for the resulting failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -104,7 +102,7 @@ Lost rows (S17) also violate P14, which is checked only if the cluster starts wi
 committed entry (S6), the timing determines whether the other checks of the logs (S3, S4) notice that too.
 """
 
-ControlRun = tuple[FaultContext, RunSummary]
+type ControlRun = tuple[FaultContext, RunSummary]
 
 
 class Controls:

@@ -12,8 +12,6 @@ replays gives the reason in ``why``. The kinds of replay are:
 * ``runbook``: a document or script, and the expected result of ``ovnswap lint``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Each depth is a fixed list of cases, so a verdict does not depend on the speed of the machine.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 QUICK_GATE_RUNS = 60

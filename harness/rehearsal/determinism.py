@@ -5,8 +5,6 @@ Each new process has a different hash seed, and so a different set iteration ord
 Each failure that a rehearsal reports is also confirmed in a fresh run, as its replay command would run it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
@@ -24,7 +22,7 @@ PASSED_RUN_SAMPLE = 100
 MAX_RERUNS = 60
 """The maximum number of runs that are repeated. A full rehearsal without failures selects about as many."""
 
-CaseDigest = tuple[Case, str]
+type CaseDigest = tuple[Case, str]
 """A case and the digest of its run, which is a hash of the run's random choices, events and client writes."""
 
 

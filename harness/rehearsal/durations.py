@@ -1,7 +1,5 @@
 """Estimate the duration of each step by running the plan once on a simulated copy of its cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health

@@ -4,8 +4,6 @@ For example, three members cannot tolerate a failure while one of them restarts.
 hits at such a time does not fail. It shows the expected cost of the step, so reports state it next to the verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, field

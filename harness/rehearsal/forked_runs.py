@@ -4,8 +4,6 @@ Runs that differ only in their faults are identical until the first fault. One p
 and forks a child for each case at its first injection point.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle
@@ -29,7 +27,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.merged_runs import Ending, KnownEndings, can_merge
 from harness.rehearsal.single_run import RehearsalRun, RunState, RunSummary
 
-ResultsByCase = dict[Case, RunSummary | WaitTimeout]
+type ResultsByCase = dict[Case, RunSummary | WaitTimeout]
 
 
 class _Over(BaseException):

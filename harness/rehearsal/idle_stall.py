@@ -1,7 +1,5 @@
 """Measure the write stall that a fault causes while no procedure runs, to show how much a change adds to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Create the lab for a case and put it into the case's initial state, including its leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from functools import lru_cache

@@ -5,8 +5,6 @@ leaves the same state when the operator next waits. Only the first of those runs
 take its result.
 """
 
-from __future__ import annotations
-
 import pickle
 import zlib
 from collections.abc import Iterable

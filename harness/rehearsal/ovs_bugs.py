@@ -3,8 +3,6 @@
 The bugs and their links come from :mod:`harness.runner.explain.known_issues`, which needs no second run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The output of ``ovnswap plan -o md`` names the nodes of the original cluster. It
 nodes with the same roles. The remaining members are mapped in order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Rehearsal receipts: files that record a rehearsal's plan, faults and verdict, so that they can be checked later."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

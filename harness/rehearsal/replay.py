@@ -4,8 +4,6 @@ The write stalls and the pod restarts are added to that log after the run, so th
 failure a rehearsal selects.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Iterator, Sequence

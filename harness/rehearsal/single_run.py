@@ -6,8 +6,6 @@ healed and the cluster is checked. Safety properties must always hold. The other
 no fault is active.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

@@ -6,8 +6,6 @@ damage, so that a report can list the worst first. The runs in which a switch re
 although its DaemonSet surges, are collected too.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable
@@ -32,7 +30,7 @@ WORST_FIRST = (Verdict.UNSAFE, Verdict.STUCK, Verdict.LAID, Verdict.REFUSED, Ver
 
 _SINGLE_CLUSTER_PROPERTY = "S15"
 
-FaultStepCombination = tuple[int, str]
+type FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
 
 

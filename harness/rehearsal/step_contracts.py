@@ -5,8 +5,6 @@ checks, shortened waits and stale views. Conditions that a step itself omits are
 run and by the step's tests.
 """
 
-from __future__ import annotations
-
 from harness.cluster import ClusterView
 from harness.procedures.steps import Step
 

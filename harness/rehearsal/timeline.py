@@ -1,7 +1,5 @@
 """Record the fault tolerance, leaders and events of a run over time. Reports build their traces from this data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from harness.cluster import DATABASES, ClusterView, Database

@@ -6,12 +6,9 @@ use :class:`ToleranceWatch`, so they find the same moments.
 :class:`ToleranceLog` records how the fault tolerance changes within each step of a fault-free run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.forecast import Standing
@@ -19,8 +16,6 @@ from harness.cluster.runs.lab_state import with_lab_reports
 from harness.errors import WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.runner.executor_wrapper import ExecutorWrapper
-
-T = TypeVar("T")
 
 CHECK_INTERVAL = 0.1
 """The simulated seconds between two checks in the simulator."""
@@ -60,7 +55,7 @@ class ToleranceWatch:
                 on_change()
         self._lab.sleep(seconds)
 
-    def wait(
+    def wait[T](
         self, condition: Callable[[], T | None], timeout: float, reason: str, on_change: Callable[[], object]
     ) -> T:
         """Wait like the lab, and call ``on_change`` before each poll and between polls, as :meth:`sleep` does.
@@ -140,7 +135,7 @@ class ToleranceLog(ExecutorWrapper):
         self._update()
         return self._lab.view()
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         return self._watch.wait(condition, timeout, reason, self._update)
 
     def sleep(self, seconds: float) -> None:

@@ -1,7 +1,5 @@
 """Check one rehearsal run against all properties in :mod:`harness.invariants`, and determine its verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, fields, replace

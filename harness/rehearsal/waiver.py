@@ -1,7 +1,5 @@
 """Limit ``--accept-stall`` to the steps that need it. It waives P1, P2 and the limit on write stalls (L2)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.procedures.steps import RemoveStale, RollNextPod, Step

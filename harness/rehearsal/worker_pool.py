@@ -5,8 +5,6 @@ Results are returned in the order of the cases, even if a later case finishes fi
 With ``--dask``, the cases run on the workers of a Dask cluster.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time
@@ -21,7 +19,7 @@ from multiprocessing.connection import Connection
 from multiprocessing.context import SpawnProcess
 from threading import Thread, current_thread, local, main_thread
 from types import FrameType
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 import harness
 from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout
@@ -32,8 +30,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.util import extras
 from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
 
-B = TypeVar("B")
-StopPredicate = Callable[[], bool]
+type StopPredicate = Callable[[], bool]
 """A callback that is polled during the work and returns whether to stop."""
 
 GROUP_SIZE = 48
@@ -79,7 +76,7 @@ class BoundedExecutor(Executor):
     def __init__(self, executor: Executor, queue_depth: int) -> None:
         self._executor, self.queue_depth = executor, queue_depth
 
-    def submit(self, function: Callable[..., B], /, *arguments: Any, **keywords: Any) -> Future[B]:
+    def submit[B](self, function: Callable[..., B], /, *arguments: Any, **keywords: Any) -> Future[B]:
         return self._executor.submit(function, *arguments, **keywords)
 
 
@@ -276,7 +273,7 @@ def _submit_in_order[A, B](
             future.cancel()
 
 
-WorkResult = tuple[Any, Exception | None]
+type WorkResult = tuple[Any, Exception | None]
 """The return value of a work item and the exception that it raised. Both are None if the work was aborted.
 
 Returning the exception distinguishes it from an error of the executor itself, such as a lost worker.

@@ -5,8 +5,6 @@ workers start in the same state. A few of them therefore stand for the rest, unl
 depends on the time that ovs-ovn needs to roll out.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

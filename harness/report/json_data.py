@@ -1,7 +1,5 @@
 """Serialization for ``-o json``. Keys are stable, and ``apiVersion`` and ``kind`` come first."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 A wrapped command can still be copied and run as one command.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Sequence

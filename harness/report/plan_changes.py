@@ -1,7 +1,5 @@
 """Compare the members, NODE_IPS, labels and replicas before and after a plan, for ``plan`` and ``rehearse``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import zip_longest
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Exported runbooks and the HTML report of a rehearsal both include these descriptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import ClusterView

@@ -1,7 +1,5 @@
 """Format a plan for an 80-column terminal: a summary, the preflight result, and one line per phase or step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby

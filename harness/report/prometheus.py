@@ -3,8 +3,6 @@
 docs/how-to/monitor.md defines the metrics. Their names and labels are a public interface, like the JSON keys.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -34,7 +32,7 @@ METRICS = {
 }
 """The help text of each metric, in output order. All metrics are gauges."""
 
-_Sample = tuple[str, Mapping[str, str], float | None]
+type _Sample = tuple[str, Mapping[str, str], float | None]
 """A metric name, its labels and its value. A sample whose value is None is unknown, and is not printed."""
 
 

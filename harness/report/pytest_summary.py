@@ -4,8 +4,6 @@ The counts make skipped tests visible. :mod:`harness.scenario` records the measu
 plugin collects them. This module imports neither, so loading the plugin stays cheap.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reconstruct a past run from its journal, and format it as text or as the HTML report of ``--report``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,7 +22,7 @@ from harness.report.layout import align_columns
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun
 from harness.util.quoting import clean
 
-Event = Mapping[str, Any]
+type Event = Mapping[str, Any]
 
 VERDICT_BY_END_EVENT = {"finished": "done", "stopped": "stopped", "interrupted": "interrupted", "refused": "refused"}
 

@@ -3,15 +3,12 @@
 A heartbeat prints a line at regular intervals while an operation has nothing else to report.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
-from types import MappingProxyType
 from typing import Protocol
 
 from rich.console import Console, Group, RenderableType
@@ -40,7 +37,7 @@ MAX_MARGIN_AGE = 10.0
 class Reporter(AbstractContextManager["Reporter"]):
     """A context manager that reports the progress of a run. It never raises because of a failure to write output."""
 
-    _margins: Mapping[str, int | None] = MappingProxyType({})
+    _margins: Mapping[str, int | None] = frozendict()
     _polled_at = 0.0
     _clock: Callable[[], float] = time.monotonic
 

@@ -1,7 +1,5 @@
 """Format the outcome of a run as a short text summary, an HTML report or JSON data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

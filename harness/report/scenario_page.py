@@ -1,7 +1,5 @@
 """Build the HTML report of a failed pytest scenario."""
 
-from __future__ import annotations
-
 from harness.cluster.runs.recording import Recording
 from harness.report.page import DisplayedRecording, Page, ReportRun, render
 

@@ -1,7 +1,5 @@
 """Summarize a cluster view as a status report with database rows, node rows and findings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

@@ -3,8 +3,6 @@
 The verdict comes first, and commands are never split.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -21,7 +19,7 @@ from harness.report.status import NodeStatusRow, StatusReport
 from harness.report.wording import TOLERANCE, format_count, format_margin, format_remediation
 from harness.util.quoting import clean
 
-Rows = tuple[tuple[str, ...], ...]
+type Rows = tuple[tuple[str, ...], ...]
 
 DATABASE_HEADINGS = ("DB", "CLUSTER", "TERM", "LEADER", "VOTERS", "ALIVE", "QUORUM", "TOLERATES", "LAG")
 MAX_UNINVOLVED_NODES = 20

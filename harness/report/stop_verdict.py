@@ -1,7 +1,5 @@
 """Format the answer to whether nodes may go down."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from harness.cluster.preflight import REFUSED, Check

@@ -1,7 +1,5 @@
 """Format the restarts of the nodes' switches as text and as JSON data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

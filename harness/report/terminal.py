@@ -3,8 +3,6 @@
 Print the results with ``crop=False``. The terminal then wraps long lines itself, so they can be copied intact.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from rich.console import Group, RenderableType

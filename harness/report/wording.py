@@ -1,7 +1,5 @@
 """Formatting helpers that all plan formats share, for plan titles, fault tolerance and comments on commands."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 ``ovnswap explain supported-commands`` prints the examples.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from itertools import takewhile
@@ -291,7 +289,7 @@ class UnsimulatedCommand:
     file: str = ""
 
 
-ParsedLine = RunbookCommand | Heading | UnrecognizedLine
+type ParsedLine = RunbookCommand | Heading | UnrecognizedLine
 
 
 def installs_database_file(argv: list[str]) -> bool:

@@ -5,8 +5,6 @@ without a name is named after its address. If the file kicks a server ID without
 to belong to the departing member.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections import Counter

@@ -4,8 +4,6 @@ A runbook is written for an example cluster. Its target node maps to the request
 the other members in order. A server ID maps to the address that the runbook's own status output shows for it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ The operator stops at a rejected change although no fault was injected. The inte
 patterns for those errors, so they are valid both in Python and as POSIX extended regular expressions.
 """
 
-from __future__ import annotations
-
 import re
 
 CHECK_ALL_MEMBERS = re.compile(

@@ -4,8 +4,6 @@ The interpreter also models the operator, who fills in placeholders and logs in 
 The operator polls the status until a kicked server is gone, and stops at a failing command after a fault.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@
 recorded with what was expected, and a procedure that contains one cannot be run.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A file runs in the built-in interpreter or in a sandbox. :mod:`.reader` converts it to a :class:`Runbook`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Split a file into procedures, and identify each from its label changes, kicks and address lists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The file supplies only names. Each new node is a spare node that the procedure may add.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace
@@ -16,7 +14,7 @@ from harness.errors import BadInput
 from harness.util.phrases import count_noun
 lazy from harness.runbooks.infer_cluster import InferredCluster, MentionedNodes, next_free_address
 
-_Node = tuple[str, str]
+type _Node = tuple[str, str]
 """A node's name and address."""
 _SETS_LITERAL_LIST = re.compile(r"""\bset env .*_IPS=["']?\d""")
 """A command whose addresses are the members after the change, so that an old node is none of them."""

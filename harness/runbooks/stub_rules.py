@@ -1,7 +1,5 @@
 """Decide which programs can be stubbed. A stub must not hide a change to the cluster from the lab."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Convert recognized commands to steps for the target cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ nothing and take no simulated time. A dry run shows which cluster a file refers 
 checks its results: one that does would not continue after a kick that had no effect, or while a member is down.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

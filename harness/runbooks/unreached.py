@@ -7,8 +7,6 @@ cannot find a command whose words are computed at run time.
 A call graph shows which functions of a shell script and its libraries may be called, and from where.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

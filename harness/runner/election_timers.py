@@ -7,8 +7,6 @@ This is not a step, so plans and their digests do not depend on the size. The or
 of the Deployment, so that another run can restore it if this one is killed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Check the end state of a run: database health, lost rows, and consistency between Kubernetes and Raft."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

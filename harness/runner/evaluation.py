@@ -5,8 +5,6 @@ Scenarios, rehearsals, the gate, the simulation before ``check`` and ``apply``, 
 shows that the cluster serves its clients.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from contextlib import suppress

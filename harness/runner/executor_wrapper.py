@@ -1,16 +1,11 @@
 """The base class for executor wrappers that observe a run or inject faults into it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from harness.cluster.faults import FaultKind
 from harness.cluster.runs.commands import CommandRunner
 from harness.executor import Capability, Executor, LabExecutor, RowAccess, Timing
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class ExecutorCall[T]:
@@ -21,7 +16,7 @@ class ExecutorCall[T]:
 
     __slots__ = ("_options", "_ordered", "arguments", "method_name")
 
-    def __init__(self, method: Callable[Concatenate[Any, P], T], *ordered: P.args, **options: P.kwargs) -> None:
+    def __init__[**P](self, method: Callable[Concatenate[Any, P], T], *ordered: P.args, **options: P.kwargs) -> None:
         self.method_name = method.__name__
         self._ordered = ordered
         self._options = options
@@ -81,7 +76,7 @@ class ExecutorWrapper:
     def __init__(self, inner: LabExecutor) -> None:
         self.inner = inner
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         """Apply a mutation to the inner executor. Subclasses override this to intercept mutations."""
         return action.apply_to(self.inner)
 

@@ -6,8 +6,6 @@
 * :class:`LockGuard` frees ovn-northd's lock if its holder is on a node that has stopped responding.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ The journal is for operators and reports. A resumed run decides its steps from t
 journal.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Record the server states, steps, faults and Raft messages of one run, for the timeline in a report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import pairwise

@@ -3,8 +3,6 @@
 Updating the clients can take hours in a large cluster, and Kubernetes controls ovn-central's rollout again by then.
 """
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, ClusterView, health
 from harness.cluster.installers import describe_external_change
 from harness.errors import StepFailed

@@ -5,8 +5,6 @@ does not hold, the runner waits for it and then fails. A run that was killed at 
 rebuilding the plan and running it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -120,7 +118,7 @@ class Progress:
     """The step's place in the reviewed plan, such as ``12/37``, if this run has only the rest of that plan."""
 
 
-ProgressCallback = Callable[[Progress], None]
+type ProgressCallback = Callable[[Progress], None]
 
 
 class StopControl(Protocol):

@@ -4,14 +4,11 @@
 its own observer, which checks every property in :data:`harness.invariants.CATALOGUE`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
@@ -96,8 +93,6 @@ def _find_displaced_rows(executor: LabExecutor, view: ClusterView, database: Dat
         return displaced
     return frozenset()
 
-
-T = TypeVar("T")
 
 CLOCK_RESOLUTION = 1e-6
 """The shortest sleep, in seconds on the executor's clock, that advances the simulator's clock."""
@@ -237,7 +232,7 @@ class ObservedExecutor(ExecutorWrapper):
         self.acts = 0
         self._actor = actor
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         """Report the mutation, apply it and report its response.
 
         Raise :class:`TypeError` for a kind of mutation that the properties do not support.
@@ -430,7 +425,7 @@ class MonitoredExecutor(ObservedExecutor):
         """Sleep, and poll the cluster on every backend, so that the stop conditions and the display stay current."""
         self._poll_while_sleeping(seconds)
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         """Wait like the inner executor, but poll the cluster on every iteration even if ``condition`` does not."""
 
         def poll() -> T | None:

@@ -4,13 +4,11 @@ It also ends a stall of sb in which no ovn-northd lists both leaders, even if th
 Transfers outside a step's action are marked, so that they can be distinguished from the step's own changes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from harness.cluster import DATABASES, ClusterView, Database, nb_leader
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
@@ -21,8 +19,6 @@ from harness.procedures.steps.transfer import can_postpone_nb_transfer, can_tran
 from harness.procedures.steps.waits import waiting_for
 from harness.procedures.steps.warnings import report_warning
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
-
-T = TypeVar("T")
 
 _MAX_OPTIONAL_TRANSFERS = 4
 """The maximum number of consecutive transfers of one database that only prevent ovn-northd from backing off.
@@ -75,7 +71,7 @@ class StartGuard(ExecutorWrapper):
         """Expose the rest of the executor, because a custom step may use attributes of its own backend."""
         return getattr(self.inner, name)
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         if action.method_name == "kick":
             self._kicked.update(argument for argument in action.arguments if isinstance(argument, Database))
         return super().perform(action)
@@ -85,11 +81,11 @@ class StartGuard(ExecutorWrapper):
         self._on_view(self._latest)
         return self._latest
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         with waiting_for(reason):
             return self.poll_until(condition, timeout, reason)
 
-    def poll_until(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def poll_until[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         """Wait without displaying ``reason``, because ``condition`` reports a more specific one."""
 
         def poll() -> T | None:

@@ -1,7 +1,5 @@
 """Detect that a write client cannot write, because its OVN_DB_IPS does not list a leader."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Detect the members that stop although no step stopped them, and read the logs of pods that restart during a step."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import Enum
 

@@ -12,8 +12,6 @@ Both are timed inside the pod, so the time to start an exec does not count. Sinc
 flows for either key. Older versions recompute all flows after any change, so the probe writes less often there.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import threading
@@ -71,7 +69,7 @@ _CLIENT_TIMED_OUT = 142
 _SERVER_ERROR = '"error"'
 """The key with which a server rejects a transaction. Other errors of ovsdb-client do not show that a write failed."""
 
-PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
+type PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
 
 

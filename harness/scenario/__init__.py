@@ -3,8 +3,6 @@
 See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a first scenario that uses this API.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, suppress
@@ -59,7 +57,7 @@ It gives Kubernetes and Raft time to react to the fault.
 _NORMAL_STALL = 5.0
 """The longest write stall, in seconds on the executor's clock, that one leader election normally causes."""
 
-ClusterFactory = Callable[..., LabExecutor]
+type ClusterFactory = Callable[..., LabExecutor]
 
 
 def cluster(

@@ -1,7 +1,5 @@
 """Run a procedure with faults, and resume it whenever it stops, for :func:`harness.scenario.swap_with_faults`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Provide one kind cluster for a whole pytest session. The backend is only imported when a test needs it."""
 
-from __future__ import annotations
-
 import functools
 import os
 import time

@@ -4,8 +4,6 @@ The calls that a scenario makes directly on its cluster are checked as if it had
 and deletions that had no effect are found too, because such a scenario has not tested what it names.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress

@@ -1,7 +1,5 @@
 """The result of a scenario's run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database

@@ -1,7 +1,5 @@
 """Check the pod network of a kind lab that runs Kube-OVN's chart."""
 
-from __future__ import annotations
-
 from harness.executor import LabExecutor
 
 

@@ -1,12 +1,9 @@
 """The executor through which a scenario changes and polls its cluster, with its timeouts and waits."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from _ovnswap_pytest import step_times
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
@@ -47,7 +44,6 @@ Heartbeats are under 2 s apart.
 MIN_WRITES = 11
 """The number of writes that nb must acknowledge for the checks of ``assert_end`` to be meaningful."""
 
-T = TypeVar("T")
 
 OBSERVED = "observed"
 """The name in the summary of a run that has no plan of its own."""
@@ -157,7 +153,7 @@ class ScenarioExecutor(MonitoredExecutor):
         """Whether the current thread is in the middle of a change that this session has reported."""
         return self._changing_thread == threading.get_ident()
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         with self._lock:
             outer, self._changing_thread = self._changing_thread, threading.get_ident()
             try:

@@ -1,7 +1,5 @@
 """The compression formats of the lab's gzip and tar, and decompression within the size limit of a simulated machine."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

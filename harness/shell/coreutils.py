@@ -3,8 +3,6 @@
 Each program declares the options that are common in runbooks, and declines all others (see ``options.py``).
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Mapping

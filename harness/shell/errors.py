@@ -1,7 +1,5 @@
 """The requests that the lab does not support, and the error that makes a script run in the sandbox instead."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 
@@ -40,7 +38,7 @@ class KnownHarm:
         return f"{self.problem} ({self.why}) -> {self.fix}"
 
 
-UnsupportedRequest = str | MissingProgram | SkippedWorkload | KnownHarm
+type UnsupportedRequest = str | MissingProgram | SkippedWorkload | KnownHarm
 """A request that the lab does not support. It is only a description unless the gate treats it specially."""
 
 

@@ -4,8 +4,6 @@ Each word is first converted to a string in which quoted special characters are 
 Brace expansion, field splitting and globbing then operate on that string.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping

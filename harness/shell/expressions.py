@@ -3,8 +3,6 @@
 The evaluator follows awk's rules. :func:`evaluate_integer` uses it for the shell's integer arithmetic.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
@@ -13,8 +11,8 @@ from typing import Any, Protocol
 from harness.shell.errors import Unknown
 from harness.shell.regex import translate_posix_regex
 
-SyntaxTree = tuple[Any, ...]
-Value = str | float
+type SyntaxTree = tuple[Any, ...]
+type Value = str | float
 MAX_VALUE_LENGTH = 1 << 22
 """The maximum length of a value. Without a limit, a short script could exhaust memory by doubling a value."""
 
@@ -120,7 +118,8 @@ class Parser:
             self._offset = pattern.end()
             self.expect_token()
             return "regex", pattern[1]
-        token, tree = self.expect_token(), SyntaxTree()
+        token = self.expect_token()
+        tree: SyntaxTree = ()
         if token in ("!", "-", "+"):
             return token, ("value", 0.0), self._parse_operand()
         if token in ("++", "--"):

@@ -1,7 +1,5 @@
 """The lab's programs that list, copy, compress and remove files."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """The file systems of simulated nodes and containers, with user files and the simulated database files."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath
@@ -22,7 +20,7 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.backups.backup_file import as_standalone
 from harness.executors.sim.machine import SimulatedMachine
 
-SavedHeader = tuple[str, str]
+type SavedHeader = tuple[str, str]
 """The copy of a database's Raft header that the start script saves, reduced to the cluster ID and the server ID."""
 
 
@@ -34,7 +32,7 @@ class ControlSocket:
     pid_file: str
 
 
-FileContent = bytes | Disk | SavedHeader | ControlSocket
+type FileContent = bytes | Disk | SavedHeader | ControlSocket
 MAX_FILE_TREE_BYTES = 256 << 20
 """The maximum total size of the files that scripts write on one machine or in one container."""
 RUN_DIRECTORY = "/run/ovn"

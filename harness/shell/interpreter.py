@@ -3,8 +3,6 @@
 Scripts are parsed with tree-sitter's Bash grammar. An unsupported feature produces an error message and exit code 2.
 """
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 import re
@@ -24,7 +22,7 @@ from harness.shell.expansion import Unset, WordExpander, glob_to_regex, remove_q
 from harness.shell.expressions import MAX_VALUE_LENGTH
 from harness.shell.filesystem import FileTreeFull, NoFile, NotSimulated, ProcessFiles, as_bytes
 
-OutputWriter = Callable[[bytes], None]
+type OutputWriter = Callable[[bytes], None]
 MAX_LOOP_ITERATIONS = 10_000
 """The maximum number of iterations of a loop."""
 MAX_STREAM_BYTES = 16 * MAX_VALUE_LENGTH
@@ -36,7 +34,7 @@ Each step uses up ``STEP_COST`` of the ``WORK_BUDGET``, plus the number of chara
 ``MAX_CALL_DEPTH`` is the approximate limit on nested function calls.
 """
 
-Sleep = Callable[[float], Awaitable[None]]
+type Sleep = Callable[[float], Awaitable[None]]
 """An async function that waits for the given number of simulated seconds."""
 
 
@@ -140,7 +138,7 @@ class ProgramCall:
         return code
 
 
-ShellProgram = Callable[[ProgramCall], Awaitable[int]]
+type ShellProgram = Callable[[ProgramCall], Awaitable[int]]
 
 
 class Frame(NamedTuple):

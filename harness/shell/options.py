@@ -12,8 +12,6 @@ declaration lists the options, separated by spaces:
     An option with an optional value, which must be in the same argument, as in ``--color=never``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """POSIX regular expressions on top of Python's. Whatever would match differently raises :class:`Unknown`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Run the commands ``s``, ``p``, ``d`` and ``q`` as GNU sed does, with addresses and blocks that are not nested."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 
@@ -19,7 +17,7 @@ _REPEATED_OPTIONAL_GROUP = re.compile(r"[*?](?:\|[^()]*)?\)[*+{]")
 """A repeated group that may match an empty string. Python then captures that string, but sed keeps the previous one."""
 _CONTROL_CHARACTERS = {"n": "\n", "t": "\t"}
 
-Command = re.Match[str]
+type Command = re.Match[str]
 
 
 def parse_sed_script(script: str) -> list[Command]:

@@ -1,7 +1,5 @@
 """The builtins of the lab's shell, and the programs that have no effect in the lab."""
 
-from __future__ import annotations
-
 import re
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """GNU tar for the lab's shell. It creates, lists and extracts archives of regular files and directories."""
 
-from __future__ import annotations
-
 import io
 import lzma
 import posixpath

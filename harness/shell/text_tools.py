@@ -3,8 +3,6 @@
 grep selects and formats lines as GNU grep does.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -8,8 +8,6 @@ A command and its workers must either all use the extensions or all use plain Py
 data of a compiled class.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@ No encoding is guessed and no byte is replaced, because a misread name or a drop
 only exception is a line of a log or of a program's error, which an outage often damages.
 """
 
-from __future__ import annotations
-
 import re
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 

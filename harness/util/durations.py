@@ -1,7 +1,5 @@
 """Parse the durations that command-line options take, and format durations for reports."""
 
-from __future__ import annotations
-
 import re
 
 SECONDS_PER_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600}

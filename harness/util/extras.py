@@ -1,7 +1,5 @@
 """Build the command that installs an extra, such as ``lab``, with the tool that installed ovnswap."""
 
-from __future__ import annotations
-
 import json
 import sys
 from importlib.metadata import PackageNotFoundError, distribution

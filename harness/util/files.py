@@ -4,8 +4,6 @@ With the limit, a wrong path causes a clear error instead of exhausting memory. 
 cluster data are private files.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """Adjust the Hypothesis settings of a single property test that creates clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 

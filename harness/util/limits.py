@@ -3,8 +3,6 @@
 docs/reference/limits.md lists them. With a limit, a wrong path or an endless program cannot exhaust the memory.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from harness.errors import BadInput

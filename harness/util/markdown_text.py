@@ -1,7 +1,5 @@
 """Quote external text so that a Markdown renderer shows it as it is (CommonMark, with GitHub's extensions)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

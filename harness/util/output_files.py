@@ -3,8 +3,6 @@
 Every function raises OSError with the name of the file that the caller asked for.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

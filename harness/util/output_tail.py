@@ -1,7 +1,5 @@
 """Keep the end of a program's output in memory, so that endless output fills neither the disk nor the memory."""
 
-from __future__ import annotations
-
 import os
 import selectors
 import subprocess

@@ -1,7 +1,5 @@
 """Format counts and lists of names for use in English sentences."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

@@ -1,10 +1,8 @@
 """The callback through which library code reports progress to the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
-Notify = Callable[[str], None]
+type Notify = Callable[[str], None]
 """A callback that receives one human-readable progress message."""
 
 

@@ -1,7 +1,5 @@
 """Parse and format Kubernetes resource quantities, such as ``500m`` or ``4Gi``."""
 
-from __future__ import annotations
-
 import math
 import re
 from fractions import Fraction

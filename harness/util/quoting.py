@@ -1,7 +1,5 @@
 """Quote external text so that a shell or a CI runner treats it as data."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

@@ -1,7 +1,5 @@
 """Locate the repository files that ship with the package."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[1]

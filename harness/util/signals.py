@@ -1,7 +1,5 @@
 """Stop work when a signal arrives or a time budget expires."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

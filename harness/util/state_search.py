@@ -1,7 +1,5 @@
 """Explore all states of a small model in order of distance from the initial state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from heapq import heappop, heappush
 from itertools import count

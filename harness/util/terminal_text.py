@@ -5,8 +5,6 @@ is parsed. Parsed values therefore contain no control characters. The number of 
 refer to line numbers.
 """
 
-from __future__ import annotations
-
 import html
 import re
 

@@ -3,8 +3,6 @@
 ovnswap's own loops poll a stop flag, and then report the completed runs. A user's code does not poll anything.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

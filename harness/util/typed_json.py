@@ -1,7 +1,5 @@
 """Convert dataclasses to JSON data and back. Only the declared types decide which classes are instantiated."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Load YAML safely. This is a separate module so that it is only imported for input that contains YAML."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap apply`` in a lab: output, exit codes and cleanup."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

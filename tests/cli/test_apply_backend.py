@@ -1,7 +1,5 @@
 """Tests that ``ovnswap apply`` never changes a temporary lab that the user did not ask for."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

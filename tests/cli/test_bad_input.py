@@ -1,7 +1,5 @@
 """Tests that bad input causes a one-line error and the right exit code, without a traceback or output on stdout."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that problems with a kubeconfig or its cluster cause a one-line error and the right exit code."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from pathlib import Path

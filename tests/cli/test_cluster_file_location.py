@@ -1,7 +1,5 @@
 """Tests for the path of the file that stores a real cluster's state, from which a lab is created."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

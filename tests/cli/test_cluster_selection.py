@@ -4,8 +4,6 @@ The command reads the cluster from stdin if something is piped in. Otherwise it 
 never gives a verdict.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Tests for the choice of a command's cluster from its options."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from click.core import ParameterSource

@@ -1,7 +1,5 @@
 """Tests for conventions that users know from kubectl and Helm, such as shell completion, plugins and ``--watch``."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Commands report such a file in one line, and still use the files that they can read.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from pathlib import Path

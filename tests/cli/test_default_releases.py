@@ -1,7 +1,5 @@
 """Tests that a lab has the newest examined releases, unless its input records others."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Tests that every reader of users' files decodes them strictly, and that commands do not skip an undecodable file."""
 
-from __future__ import annotations
-
 import gzip
 import random
 import re

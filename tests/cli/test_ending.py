@@ -1,7 +1,5 @@
 """The gate and a rehearsal keep their result if a report cannot be written, and leave no old report after an error."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

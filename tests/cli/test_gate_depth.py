@@ -1,7 +1,5 @@
 """Tests of the coverage that the gate's verdict reports, and of its timeout."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

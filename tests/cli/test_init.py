@@ -1,7 +1,5 @@
 """Tests for ``ovnswap init`` and the packaged files that it copies."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

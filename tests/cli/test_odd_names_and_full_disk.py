@@ -1,7 +1,5 @@
 """No command crashes, prints forged lines or leaves a broken file because of a file's name or a full disk."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

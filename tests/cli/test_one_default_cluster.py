@@ -1,7 +1,5 @@
 """Tests that no route passes a procedure on an older release than the default one."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the environment variables of options, and for the values whose internal names differ."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import click

@@ -1,7 +1,5 @@
 """Tests that ``status`` reads the damaged logs and the attachments of an outage, but no damaged status."""
 
-from __future__ import annotations
-
 import io
 import shutil
 import zipfile

@@ -1,7 +1,5 @@
 """``--file`` and ``--output`` can be set by environment variables."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

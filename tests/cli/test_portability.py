@@ -1,7 +1,5 @@
 """Tests that the commands for status, planning, linting and simulation need no Linux-only API, so they run on macOS."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that reports and the files of printed backup commands are readable only by their owner."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

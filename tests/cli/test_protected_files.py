@@ -1,7 +1,5 @@
 """A command's output does not overwrite its inputs or a kubeconfig."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for the coverage that the verdict line reports, and for the depth that a receipt must cover."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests that only a complete rehearsal is called ``passed``, in every output and in its receipt."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

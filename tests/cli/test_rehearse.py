@@ -1,7 +1,5 @@
 """Tests for the fault selection, output and exit codes of ``ovnswap rehearse``."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

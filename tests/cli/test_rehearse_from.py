@@ -1,7 +1,5 @@
 """Tests for rehearsing saved plans, and for labs that ``--from`` builds from kubectl output or database files."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """``ovnswap rehearse --backend kind``, with fake external programs and a simulated lab in place of the real pods."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """``ovnswap replay`` repeats a failed run from the state directory, or from a report on another machine."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests that ``--kube-ovn`` selects the OVS that the release ships, in every command that has the option."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

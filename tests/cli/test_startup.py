@@ -1,7 +1,5 @@
 """Tests that each command imports only the modules that it needs."""
 
-from __future__ import annotations
-
 import importlib
 import subprocess
 import sys

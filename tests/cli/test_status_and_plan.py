@@ -1,7 +1,5 @@
 """Tests for ``ovnswap status`` and ``ovnswap plan``, on the example from the Kube-OVN documentation and on a lab."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

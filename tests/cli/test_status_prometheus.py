@@ -1,7 +1,5 @@
 """Tests for the sources, failures, exit codes and files of ``ovnswap status -o prometheus``."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

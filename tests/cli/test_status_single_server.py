@@ -1,7 +1,5 @@
 """Tests for input that only has one server's status, which is often the first thing that users paste."""
 
-from __future__ import annotations
-
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions

@@ -1,7 +1,5 @@
 """Tests that ``--time-budget`` ends a user's function or program that never returns."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests that suggested commands select the same cluster as the command that printed them."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Tests for parsing Raft and node addresses in the formats of OVSDB, Kube-OVN and kubectl."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The parsers of backup files report damage instead of raising an exception."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

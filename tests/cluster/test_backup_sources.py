@@ -1,7 +1,5 @@
 """Tests for the selection of the members that ``ovnswap backup`` copies from."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the client's monotonic reads: rejecting stale servers and detecting rows that disappear."""
 
-from __future__ import annotations
-
 from harness.cluster import Database
 from harness.cluster.client_history import Regression
 from harness.cluster.client_reads import MonotonicReads

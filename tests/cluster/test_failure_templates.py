@@ -1,7 +1,5 @@
 """Tests that each failure template recognizes the messages that it formats."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import problems

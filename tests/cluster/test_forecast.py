@@ -1,7 +1,5 @@
 """Tests for forecasting how many server failures each database tolerates after a step."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

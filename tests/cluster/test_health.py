@@ -1,7 +1,5 @@
 """Tests for evaluating the health of a Raft cluster from the status that its servers report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The Helm command in a plan's notes names the cluster's release, and can be copied into a shell."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

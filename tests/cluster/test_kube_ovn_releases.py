@@ -1,7 +1,5 @@
 """Tests for the behavior that depends on the Kube-OVN release."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.profile import kube_ovn_profile

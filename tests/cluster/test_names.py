@@ -1,7 +1,5 @@
 """Tests for validating the names and addresses that are inserted into shell commands."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster.addresses import is_ip, is_raft_address

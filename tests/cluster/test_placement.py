@@ -1,7 +1,5 @@
 """Tests for evaluating node selectors, affinities and taints as the Kubernetes scheduler does."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for the classification of ports, with the rows and objects that Kube-OVN creates."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster.nb_ports import (

@@ -1,7 +1,5 @@
 """Tests for the quorum size and the number of tolerated failures."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

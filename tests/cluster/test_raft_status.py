@@ -1,7 +1,5 @@
 """Tests for parsing and rendering ``cluster/status``, using output of ovsdb-server 3.1.0 and the Kube-OVN docs."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

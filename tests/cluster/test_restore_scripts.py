@@ -1,7 +1,5 @@
 """Run the scripts of a restore in a real shell, with inputs that they must refuse."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests for predicting which pod a rollout deletes next."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Fact, Pod, Workload, rollout_order

@@ -1,7 +1,5 @@
 """Tests for the difference between two copies of a database. ovsdb-tool applies and checks each transaction."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from uuid import UUID

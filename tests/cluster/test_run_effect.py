@@ -1,7 +1,5 @@
 """The effect in a run record, and the records of releases that did not store it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the sentence about releases that were not examined."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ci.pinned import V1_16_2

@@ -1,7 +1,5 @@
 """Tests for ``ClusterView`` and the types that it contains."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

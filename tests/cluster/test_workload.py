@@ -1,7 +1,5 @@
 """Tests for deriving acknowledged writes and stalls from a client's history."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Fixtures that run a test once for each OVS installation."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Run every catalogue case on the simulator, for each release family, and on real servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.conformance.catalogue import CASES, FAMILIES, Case, recorded

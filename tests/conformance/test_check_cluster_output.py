@@ -1,7 +1,5 @@
 """Tests that ``ovsdb-tool check-cluster`` and our invariant monitor detect the same Raft violations in files."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import uuid

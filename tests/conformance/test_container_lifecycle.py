@@ -1,7 +1,5 @@
 """Both backends run the start script, health check and leader checker as fake_kube/README.md says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace

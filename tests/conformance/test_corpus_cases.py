@@ -1,7 +1,5 @@
 """Tests that the failure corpus refers only to existing catalogue cases and release scenarios."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.rehearsal import corpus

@@ -1,7 +1,5 @@
 """Tests that random scripts and saved regression scripts have the same outcome on real servers and the simulator."""
 
-from __future__ import annotations
-
 import os
 import random
 

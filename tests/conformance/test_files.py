@@ -1,7 +1,5 @@
 """Tests that the simulator, ovsdb-tool and ovsdb-server can read each other's database files."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that the trace validator accepts real and simulated histories, and rejects tampered ones."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from collections.abc import Callable

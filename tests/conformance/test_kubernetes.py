@@ -5,8 +5,6 @@ By default, the cases run on fake_kube with several seeds, and are compared with
 to write a new recording to ``DIR/recorded.json``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for the conformance script language and its interpreter, using only the simulator."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Compare the simulated lock of ovn-northd with real servers. Each test runs on both backends."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

@@ -1,7 +1,5 @@
 """Tests that the catalogue detects plausible bugs injected into the Raft simulator."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Compare the model's connection timeout with that of the real ``ovn-nbctl``."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

@@ -4,8 +4,6 @@ Each scenario returns its observations and runs on real servers first. If the re
 simulator's runs must match the real one. Kicks and joins are covered by the catalogue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for behavior that differs between OVS releases, on real servers and on each simulator profile."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import fields, replace
 from functools import cache

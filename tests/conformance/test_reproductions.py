@@ -1,7 +1,5 @@
 """Run the reproductions of docs/explanation/upstream-bugs.md on each OVS release (``make nightly-other-ovs``)."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

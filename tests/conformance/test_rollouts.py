@@ -1,7 +1,5 @@
 """Tests that fake_kube reproduces the rollouts of a real controller manager and scheduler while nodes fail."""
 
-from __future__ import annotations
-
 import json
 from unittest import mock
 

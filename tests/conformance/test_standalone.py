@@ -1,7 +1,5 @@
 """Compare the model of ``cluster-to-standalone``, and of loading its result, with ovsdb-server and ovsdb-tool."""
 
-from __future__ import annotations
-
 import json
 import resource
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests that the status output of a real ovsdb-server can be parsed and rendered again byte for byte."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket

@@ -4,8 +4,6 @@ The kubelets only stop their heartbeats. These tests therefore also confirm the 
 garbage collection that the scripts of ``test_rollouts.py`` apply themselves.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 

@@ -7,8 +7,6 @@ The scenarios place the next tick at least most of a second after the latest val
 therefore distinguishable from a punctual one, even on a busy machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Tests that the lab's in-process kubectl produces the same output and changes as the real kubectl."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The lab's ``ovsdb-tool check-cluster`` accepts and rejects the same files as the real tool."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import closing
 from pathlib import Path

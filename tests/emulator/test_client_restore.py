@@ -1,7 +1,5 @@
 """Tests of ``ovsdb-client restore`` in the labs, and of the exported restore that uses it."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import subprocess

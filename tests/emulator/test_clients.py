@@ -1,7 +1,5 @@
 """Tests for the API features that controllers need, using the ``kubernetes`` package, which validates responses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

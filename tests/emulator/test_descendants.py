@@ -1,7 +1,5 @@
 """Tests that a lab terminates the descendants of its command, and no other process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import suppress

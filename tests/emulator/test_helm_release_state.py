@@ -1,7 +1,5 @@
 """Tests for the options and values of ``helm upgrade`` whose effect depends on the installed release."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the reader of ``helm upgrade``. ``emulator/test_real_helm.py`` compares it with real Helm."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for running the real kubectl against a lab."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab.kubectl_commands import GROUPS

@@ -1,7 +1,5 @@
 """Tests for using a lab with three Python client libraries for Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

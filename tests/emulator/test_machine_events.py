@@ -1,7 +1,5 @@
 """Tests for machine events, such as reboots and node replacements, in a lab without a controller."""
 
-from __future__ import annotations
-
 import re
 import sys
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests for printed commands with OVN_VERSION_COMPATIBILITY set, and for pod logs, against the lab's API server."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the shell in simulated containers and nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests for strategic merge patches, JSON merge patches, JSON patches and selectors."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube import patches, selectors

@@ -1,7 +1,5 @@
 """Tests for the detection of workloads with a command that the lab cannot simulate."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

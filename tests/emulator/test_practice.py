@@ -1,7 +1,5 @@
 """Tests for practice sessions in a lab: fault injection, game days and the final summary."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

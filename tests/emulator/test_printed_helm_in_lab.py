@@ -1,7 +1,5 @@
 """The lab runs each Helm command in a plan's notes, and reports the result as Helm does."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

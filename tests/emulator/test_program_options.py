@@ -3,8 +3,6 @@
 The programs are discovered from the shells, so a new program fails here until it is listed in one of the tables.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Compatibility tests for real kubectl, Helm, k9s and controllers against a lab. ``pytest -s`` prints a table."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

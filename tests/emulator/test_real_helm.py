@@ -1,7 +1,5 @@
 """Compare ovnswap's reader of Helm values with real Helm 3 and Helm 4."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shlex

@@ -4,8 +4,6 @@ No result depends on the speed of the machine. To show when Helm returns, a test
 first or its last pod.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -4,8 +4,6 @@
 controllers lag, so read-only requests are retried until the responses match.
 """
 
-from __future__ import annotations
-
 import json
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Tests for a lab backed by real ovsdb-server processes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A sandboxed script's background jobs share one clock."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing
 

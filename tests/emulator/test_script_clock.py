@@ -1,7 +1,5 @@
 """Tests for the sandbox clock, which advances simulated time while a script waits."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests for the lab's API server, using a plain HTTP client, and for the ``ovnswap lab`` command."""
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

@@ -1,7 +1,5 @@
 """Tests of the power commands and other system tools of a lab node. All commands act on simulated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

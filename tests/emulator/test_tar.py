@@ -1,7 +1,5 @@
 """Tests that the lab's tar behaves like GNU tar, and that it has the real effect on a node's database files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for watch requests to the lab's API server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import closing

@@ -3,8 +3,6 @@
 Both run every guarded procedure and recovery on a simulated cluster.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Tests that each backend implements the methods of its capabilities, and for file checks that do not finish."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from types import SimpleNamespace
 

@@ -1,8 +1,6 @@
 """Tests that a backend reports a failed restore or file replacement correctly, and keeps the existing data."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import gzip
 import subprocess
 from contextlib import closing, nullcontext

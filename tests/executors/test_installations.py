@@ -1,7 +1,5 @@
 """Tests for creating a lab with custom installation settings."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from ci.pinned import V1_13_OVS_3_1

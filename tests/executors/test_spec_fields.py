@@ -1,7 +1,5 @@
 """Tests that each field of a scenario's ``ClusterSpec`` changes the lab, or is rejected."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import fields, replace
 

@@ -1,7 +1,5 @@
 """Tests for the change request at the top of an exported runbook, which approvers read."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

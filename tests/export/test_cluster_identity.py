@@ -1,7 +1,5 @@
 """Exported scripts, runbooks and printed commands change only the cluster that their plan was created for."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that generated commands query the cluster for facts that the input lacks, instead of guessing them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

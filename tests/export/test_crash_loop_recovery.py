@@ -1,7 +1,5 @@
 """Run an exported recovery while the container with the last copy starts and exits in a crash loop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace

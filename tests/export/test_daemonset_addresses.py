@@ -1,7 +1,5 @@
 """Check that the printed commands of a plan update the clients' addresses while a node is down."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

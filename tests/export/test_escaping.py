@@ -4,8 +4,6 @@ Escaping must work even if input validation misses a value. The tests run the ge
 directory, with stubs for kubectl and all other programs.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess
@@ -73,13 +71,13 @@ def with_payload(value: Any, payload: str) -> Any:
 
 def every_step(payload: str) -> tuple[Step, ...]:
     """Return one step of each class, with ``payload`` in all string fields."""
-    samples: dict[str, Any] = {
-        "str": "here" + payload,
-        "int": 2,
-        "float": 2.0,
-        "bool": True,
-        "Database": Database.NB,
-        "tuple[str, ...]": ("nb", "two" + payload),
+    samples = {
+        str: "here" + payload,
+        int: 2,
+        float: 2.0,
+        bool: True,
+        Database: Database.NB,
+        tuple[str, ...]: ("nb", "two" + payload),
     }
     own = [
         cls
@@ -88,7 +86,7 @@ def every_step(payload: str) -> tuple[Step, ...]:
     ]
     line = payload.replace("\n", " ")  # A command step rejects a line break.
     others = tuple(
-        build_unchecked_step(cls, **{field.name: samples[str(field.type)] for field in fields(cls)}) for cls in own
+        build_unchecked_step(cls, **{field.name: samples[field.type] for field in fields(cls)}) for cls in own
     )
     return (*others, RunCommand(line, ("true", line), until_success=True, cleanup=True))
 

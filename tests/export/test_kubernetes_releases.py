@@ -1,7 +1,5 @@
 """Run a plan's commands without manual checks, when the input does not reveal the Kubernetes version."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.searches.state import SearchCase

@@ -1,7 +1,5 @@
 """Tests that the printed commands check a new node like any other member, once a scale-up has started its pod."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A resumed ``plan.sh`` makes no change if the members have changed since it was exported."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The roles in ``ci/rbac.yaml`` allow every request of an export, and ``plan.sh`` checks them before it starts."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A script and a runbook keep their cluster when the kubeconfig changes, with the real kubectl and two API servers."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Run or paste the script of a plan in a real shell, against a simulated cluster."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Run single steps of plan.sh on a simulated cluster, and check what they do before they act and when they stop."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for plan.sh on a cluster that sets OVN_VERSION_COMPATIBILITY."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

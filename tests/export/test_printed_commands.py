@@ -1,7 +1,5 @@
 """Tests that a plan's printed commands work in a plain shell and make the same changes as the plan's script."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from itertools import groupby

@@ -4,8 +4,6 @@ Ten minutes later, the cluster must have its previous members and settings, and 
 kept quorum, except for the restarts that the operator accepted with ``--accept-stall``.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from contextlib import closing

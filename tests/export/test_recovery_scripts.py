@@ -1,7 +1,5 @@
 """Tests that run or paste exported recovery scripts in a real shell, against a damaged simulated cluster."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

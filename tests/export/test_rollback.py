@@ -1,7 +1,5 @@
 """Tests for the choice of each step's rollback. ``export/test_printed_rollbacks.py`` runs the results."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stop a change at each step, let a node die, and follow what the export prints for that case."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A small sample of the comparison of routes, and a comparison of the built-in shell with a real one."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the ovnswap commands that the header of a runbook offers, against the lab's API server."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The functions of plan.sh that read and patch the ovn-central Deployment."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

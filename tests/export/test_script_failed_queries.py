@@ -1,7 +1,5 @@
 """plan.sh and collect.sh do not mistake a failed command for an empty or good result."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

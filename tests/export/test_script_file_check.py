@@ -1,7 +1,5 @@
 """The file check of plan.sh, with the real ``ovsdb-tool``."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the fixes that plan.sh prints when it stops, and the commands that ``status`` offers after an export."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests for the functions of plan.sh when kubectl fails, or when the node label must not be changed."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The commands that plan.sh asks the operator to run on a node treat the database directory as a path."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """plan.sh restores minReadySeconds when it runs with kubectl against the lab's API server."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A live ``plan.sh`` makes no further change once its run was rolled back, closed or taken over."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import closing

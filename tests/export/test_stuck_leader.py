@@ -1,7 +1,5 @@
 """Run the printed commands of a removal while leadership does not leave the members that must not have it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Rollbacks of a cluster whose pod template differs from its pods in more than the main container's NODE_IPS."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

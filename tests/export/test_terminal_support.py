@@ -1,7 +1,5 @@
 """Tests for the terminal in which the other tests run exported scripts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import psutil

@@ -1,7 +1,5 @@
 """Every export gets a verdict: the built-in shell can run its text, for each verb and on each release of the gate."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

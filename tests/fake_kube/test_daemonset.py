@@ -1,7 +1,5 @@
 """Tests for DaemonSet rollouts in the Kubernetes simulator (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for Kube-OVN's profiles, workloads, health check and leader checker (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

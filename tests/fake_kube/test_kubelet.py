@@ -1,7 +1,5 @@
 """Tests for probes, container restarts, backoff and kubelet restarts (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.kubelet import Backoff

@@ -1,7 +1,5 @@
 """Release-specific rules of the leader checker and the chart (fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.kube_ovn import IC_CONTROLLER, install, workloads

@@ -1,7 +1,5 @@
 """Tests for node failure, cordoning and node deletion (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.objects import CONTROL_PLANE_LABEL, KubeError, Phase, Selector, Tolerance

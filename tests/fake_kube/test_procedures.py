@@ -1,7 +1,5 @@
 """Tests of command sequences that were run on a real cluster (see fake_kube/README.md), and of determinism."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.objects import DELETION_COST

@@ -1,7 +1,5 @@
 """Tests for Deployment rollouts: ordering, misordered commands, pause and undo (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.objects import KubeError, Phase

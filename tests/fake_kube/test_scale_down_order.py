@@ -1,7 +1,5 @@
 """Tests for the order in which a ReplicaSet deletes pods on scale-down (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.objects import DELETION_COST, Phase

@@ -1,7 +1,5 @@
 """Tests for the decisions of the simulated ovn-central start script (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 

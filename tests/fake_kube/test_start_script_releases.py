@@ -1,7 +1,5 @@
 """The start script model and the offline image's script follow each release (fake_kube/README.md)."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, field

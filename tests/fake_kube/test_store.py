@@ -1,7 +1,5 @@
 """Tests for how the simulated API server stores custom resources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

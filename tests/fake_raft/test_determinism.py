@@ -1,7 +1,5 @@
 """Tests that a simulated run depends only on its seed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests for reading and writing clustered database files without a running server."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Tests that the Raft simulator reproduces its golden traces, with and without a message hook."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for joining a cluster, including failed joins (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_raft import OVS_3_1, OVS_3_5, OVS_NEWEST, Disk, Profile, StartRefused

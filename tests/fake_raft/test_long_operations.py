@@ -1,7 +1,5 @@
 """Tests of a server that is busy with a long operation, with an election timer of one second."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_raft.profile import OVS_3_1

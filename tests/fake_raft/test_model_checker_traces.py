@@ -4,8 +4,6 @@ The network drops the messages that the counterexample does not need. Only the s
 entries or vote requests.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

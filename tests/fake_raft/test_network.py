@@ -1,7 +1,5 @@
 """Tests for the virtual clock and network: ordering, resets, partitions and delays (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_raft import OVS_3_1, VirtualClock

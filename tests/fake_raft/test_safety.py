@@ -1,7 +1,5 @@
 """Property test of Raft safety under crashes, power loss, partitions and delays, with fixed membership."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for converting a clustered file to a standalone database, and for loading the result."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for ``examples/maintenance/add-member.sh``, with and without its leadership transfers."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_16_2

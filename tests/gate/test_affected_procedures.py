@@ -1,7 +1,5 @@
 """Tests of the selection of procedures for ``gate DIRECTORY`` and ``gate --base``."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests of the approval of an intended difference from the baseline."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

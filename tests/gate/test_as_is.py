@@ -1,7 +1,5 @@
 """Tests for ``--as-is``, with which ``gate`` and ``rehearse`` run a file as written."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

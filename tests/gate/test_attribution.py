@@ -1,7 +1,5 @@
 """Tests that a script's failure names the change that did the harm, and that its fix describes the same failure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests of reading the base of a pull request from Git."""
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module

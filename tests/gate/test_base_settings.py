@@ -1,7 +1,5 @@
 """Gate pull requests that rename a failing procedure or change its settings. The base must keep its own."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the comparison with a baseline (``gate --against``)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the gate checks the built-in interpreter against real bash, and uses the sandbox if they differ."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from dataclasses import replace

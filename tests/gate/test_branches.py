@@ -1,7 +1,5 @@
 """Tests that a program is not reported as harmless while it has a destructive branch that did not run."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

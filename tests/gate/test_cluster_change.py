@@ -1,7 +1,5 @@
 """Tests of how a case moves to the cluster that the base commit states."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ci.pinned import V1_13_OVS_3_1

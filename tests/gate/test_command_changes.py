@@ -1,7 +1,5 @@
 """Compare the commands that a script ran with those of its baseline, for harmful and for harmless edits."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from pathlib import Path

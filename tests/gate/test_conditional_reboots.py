@@ -1,7 +1,5 @@
 """Tests that a reboot is either run in the lab or reported as not reached. All commands act on simulated nodes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for running a controller in a sandbox during machine events: isolation, clock and verdict."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Tests of ``gate --base`` and ``gate DIRECTORY``, which give one report and one verdict for several procedures."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

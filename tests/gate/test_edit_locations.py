@@ -1,7 +1,5 @@
 """With a baseline, the gate reports a failure or a difference at the edit that caused it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The gate gives a verdict or a clear error for a sample script whose numbers and names were changed."""
 
-from __future__ import annotations
-
 import random
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the assumptions by which :mod:`harness.gate.mutation.scoring` classifies mutants as equivalent."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from functools import cache

@@ -4,8 +4,6 @@ The gate also passes a procedure whose reruns are all refused. The examples prom
 A lost node returns before the second rerun.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tests of the control runs that decide whether a failed run is exempt, and of the cluster with old files."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

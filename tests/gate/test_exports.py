@@ -1,7 +1,5 @@
 """``gate``, ``rehearse`` and the promised stall depend on the text of an export, not on the steps that it embeds."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Check that the gate injects faults at the lowest fault tolerance, and reports the exposure."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

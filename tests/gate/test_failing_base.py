@@ -1,7 +1,5 @@
 """Gate pull requests with ``gate --base`` on a base that already fails. Most tests select one fault type."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

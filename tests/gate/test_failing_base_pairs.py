@@ -1,7 +1,5 @@
 """Gate the model-labelled pull requests in ``tests/data/failing_base``, whose base already fails the gate."""
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of how the gate and rehearsals report a procedure that deletes the pods of a surging ovs-ovn DaemonSet."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The gate tolerates a rollout pause that belongs to another operator, but not one that the procedure left."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

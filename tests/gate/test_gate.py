@@ -1,7 +1,5 @@
 """Tests for the gate's verdicts, its output formats and its command line."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

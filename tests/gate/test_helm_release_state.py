@@ -1,7 +1,5 @@
 """Tests for upgrades whose effect depends on the installed release: its field owners, revisions and stored values."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

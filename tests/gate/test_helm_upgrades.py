@@ -1,7 +1,5 @@
 """Tests that the gate passes a ``helm upgrade`` only if it has checked the options, the TLS setting and the chart."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace

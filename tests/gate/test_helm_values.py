@@ -1,7 +1,5 @@
 """Tests that the gate and lint evaluate a ``helm upgrade`` with the values that Helm would use."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -4,8 +4,6 @@ The command is taken from the workflow file. To keep the tests short, most add o
 add no ``--runs`` for scripts and runbooks, because their budget is then divided differently.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

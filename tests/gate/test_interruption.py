@@ -1,7 +1,5 @@
 """Tests for stopping the gate and its worker processes with signals, as CI runners do."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

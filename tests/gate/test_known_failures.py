@@ -1,7 +1,5 @@
 """Tests for the gate's corpus stage, which runs a procedure through the scenarios of known failures."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

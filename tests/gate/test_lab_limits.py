@@ -1,7 +1,5 @@
 """Tests that damage before the first unsupported operation fails a script, and that later damage does not."""
 
-from __future__ import annotations
-
 from math import inf
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``lint`` and ``gate`` give the same exit code for changes that are not simulated, and for harmless commands."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

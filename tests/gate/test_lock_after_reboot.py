@@ -1,7 +1,5 @@
 """Tests of the write stall after a script stops the node that holds ovn-northd's lock. All nodes are simulated."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that run maintenance scripts, including the shipped examples, against a lab."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for the corrected manual removal procedure in ``examples/manual-removal``."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import replace

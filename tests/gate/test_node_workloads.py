@@ -1,7 +1,5 @@
 """Tests that a workload with an unknown command makes a result inconclusive. All commands act on simulated nodes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The numbers in the gate's HTML report agree with each other."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.gate.engine import run_gate

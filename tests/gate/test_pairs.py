@@ -1,7 +1,5 @@
 """The gate must pass each correct procedure in tests/data/pairs, and fail its twin at the bug."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

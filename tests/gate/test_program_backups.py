@@ -1,7 +1,5 @@
 """Tests that a program gets the warning about a missing backup even if its source cannot be parsed."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

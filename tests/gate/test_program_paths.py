@@ -1,7 +1,5 @@
 """Tests for programs that are called by a computed path, and for plays that match no host."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for gating scripts, Makefiles, Python programs and playbooks by running them."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """Tests of the fixed list of cases and of inherited failures. The runs themselves are scripted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """A replay on real servers confirms a simulated failure only if the same property fails."""
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 

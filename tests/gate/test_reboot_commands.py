@@ -1,7 +1,5 @@
 """Tests of scripts that reboot nodes with ``shutdown`` or ``talosctl``. All commands act on simulated nodes."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

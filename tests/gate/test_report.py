@@ -1,7 +1,5 @@
 """The gate's reports agree with its verdict and show the failure."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The base runs the very same case as the procedure, apart from the settings that it states itself."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that a procedure gets the same safety verdict as Python steps, as a script and as a runbook."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

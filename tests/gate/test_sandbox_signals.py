@@ -1,7 +1,5 @@
 """Tests that a signal to the gate's process group does not reach a sandboxed script."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

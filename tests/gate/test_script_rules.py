@@ -1,7 +1,5 @@
 """Tests that the rules for actions apply to the changes of scripts and runbooks, and that reports name the cause."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap status`` in scripts and runbooks."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

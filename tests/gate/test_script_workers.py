@@ -1,7 +1,5 @@
 """Tests that a script's run omits workers only if that cannot change its result."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

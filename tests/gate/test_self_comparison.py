@@ -3,8 +3,6 @@
 Each case selects its edits from a seed. The seed is fixed, except in the nightly tier, which also runs every sample.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import re

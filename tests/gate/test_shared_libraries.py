@@ -1,7 +1,5 @@
 """Tests that run and gate scripts whose libraries are elsewhere in their repository."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The reports that ``gate`` and ``rehearse`` print without ``-v``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """Tests that every command which runs a script reports a command that the lab skipped."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

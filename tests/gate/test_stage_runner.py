@@ -1,7 +1,5 @@
 """Tests of how the gate counts, confirms and orders its runs. The runs themselves are scripted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """If a write stall fails the gate, the report states a limit that passes."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A rehearsal fails a script whose long minReadySeconds stalls the rollout at its second pod."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

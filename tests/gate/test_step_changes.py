@@ -1,7 +1,5 @@
 """Tests of the comparison between the steps of a procedure and those of its baseline."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

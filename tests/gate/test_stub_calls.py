@@ -1,7 +1,5 @@
 """A dropped call of a stub is a difference from the base. Reordered or reworded calls are not."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

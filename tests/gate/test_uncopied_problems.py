@@ -1,7 +1,5 @@
 """Tests that a lab, and each command that uses one, lists the problems of a cluster file that it does not reproduce."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import closing

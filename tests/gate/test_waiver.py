@@ -1,7 +1,5 @@
 """Tests that the gate reports everything that it does not check, and that ``--accept-stall`` covers only its steps."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable

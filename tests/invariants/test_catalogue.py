@@ -1,7 +1,5 @@
 """Tests for the completeness of the invariant catalogue."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.invariants import CATALOGUE, Invariant, Violation

@@ -1,7 +1,5 @@
 """A property's declaration determines its damage. Its ID does not."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """Tests that a delayed rollout of another actor stays that actor's responsibility until the procedure acts again."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that each end-state invariant holds on a healthy cluster and detects a matching defect."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Tests that the procedure, liveness and meta invariants detect violations, and exempt the effects of faults."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Tests that each Raft safety invariant detects a violating history and accepts a healthy one."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from contextlib import closing

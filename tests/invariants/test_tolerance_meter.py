@@ -1,7 +1,5 @@
 """Tests that the fault tolerance and the time without quorum take partitions into account."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap explain``."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

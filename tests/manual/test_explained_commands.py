@@ -4,8 +4,6 @@ A command counts as a change unless ``READ_ONLY`` matches it. If you add one to 
 test that takes it from the output with ``read_explained_command`` and runs it. Then list it in ``EXECUTED``.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

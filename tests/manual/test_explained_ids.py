@@ -1,7 +1,5 @@
 """Check that ``ovnswap explain`` knows every printed or documented ID, and says correctly whether it blocks."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

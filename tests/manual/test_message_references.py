@@ -1,7 +1,5 @@
 """Messages and help texts cite only what an installed command includes."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Stored plans, exports, schedules and corpus files keep the releases that they were made for."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 The releases themselves wrote the fixtures in ``tests/data/released``. Do not edit or remove them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

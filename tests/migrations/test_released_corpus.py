@@ -1,7 +1,5 @@
 """Check that the corpus entries of earlier releases still replay, although the reasons they quote were reworded."""
 
-from __future__ import annotations
-
 import re
 import tarfile
 from dataclasses import replace

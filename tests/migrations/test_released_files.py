@@ -1,7 +1,5 @@
 """Every kind of file that a release has stored opens whole. ``write_stored_files.py`` describes how they were made."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Plans, journals and runbooks that earlier releases saved still work. The fixtures are in ``tests/data/released``."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

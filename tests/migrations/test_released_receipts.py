@@ -1,7 +1,5 @@
 """Check that the rehearsal receipts of earlier versions open whole."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Pin the names in stored files, which must survive a rename in Python. Only add to the lists in this file."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, fields, replace
 

@@ -1,7 +1,5 @@
 """Tests for the bounded model checker of Raft membership changes: its counterexamples, proofs and soundness."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Fixtures for the tests that run commands with the Kubernetes executor against a simulated cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A rollout that a killed run has left delayed is paused before an upgrade can delete two members."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for rolling back a replacement during its rollout, when the pods belong to several ReplicaSets."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Check the output of ``ovnswap status -o prometheus`` and the shipped alert rules with promtool."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Tests for the ``kube`` backend against a lab's HTTP API server, with real requests and exec connections."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

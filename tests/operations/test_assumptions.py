@@ -1,7 +1,5 @@
 """Plans are refused before any change if the cluster does not meet their assumptions."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from dataclasses import replace

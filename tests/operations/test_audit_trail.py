@@ -1,7 +1,5 @@
 """Tests for the audit data in a journal: the user, the raw statuses before and after the run, and the backups."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from pathlib import Path

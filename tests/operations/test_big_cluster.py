@@ -1,7 +1,5 @@
 """Tests for the Kubernetes executor on a cluster that is too large to list in full at every poll."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Preflight finds a rejected helper pod or exec before the first change."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

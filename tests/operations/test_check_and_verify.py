@@ -1,7 +1,5 @@
 """Tests for the checks before and after a run: ``check``, ``verify``, saved plans and rehearsal receipts."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """A cluster is healthy only if its clients list the servers that they need."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

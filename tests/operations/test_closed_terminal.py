@@ -1,7 +1,5 @@
 """A closed terminal stops a run at its next safe point, never between the kicks of nb and sb."""
 
-from __future__ import annotations
-
 import io
 import os
 import pty

@@ -1,7 +1,5 @@
 """Tests for a running server whose file was replaced by that of another cluster."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

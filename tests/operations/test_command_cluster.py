@@ -1,7 +1,5 @@
 """The cluster that kubectl and helm reach in a command step."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -3,8 +3,6 @@
 Every process of a program holds a named pipe open, so the end of that pipe shows that all of them have exited.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

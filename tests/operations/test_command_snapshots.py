@@ -4,8 +4,6 @@ Other tests assert behavior, so these files are the place to review wording. Aft
 with OVN_REWRITE=1 and read the diff.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Real commands in ``apply``, ``resume``, ``abort`` and ``guide``. The tests read the file that they append to."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

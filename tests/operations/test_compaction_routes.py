@@ -1,7 +1,5 @@
 """Check that every way to run a recovery or an offline restore leaves snapshots that list all members."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that a plan which is built at any stop of a run has the remaining order of that run's own plan."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace

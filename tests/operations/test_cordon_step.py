@@ -1,7 +1,5 @@
 """``Cordon`` is not a manual step, so the Kubernetes executor must perform it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

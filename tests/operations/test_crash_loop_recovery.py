@@ -1,7 +1,5 @@
 """Tests for a recovery while the container with the last copy starts and exits in a crash loop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for ``status`` with a kubeconfig, against a lab's API server that enforces the roles in ``ci/rbac.yaml``."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import urllib.request

@@ -1,7 +1,5 @@
 """Tests for ``--defer-ovs-restart``, and for the commands that later see its outdated list."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

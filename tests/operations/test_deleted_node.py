@@ -1,7 +1,5 @@
 """Tests for a change during which a cloud controller deletes the Node object of a dead machine."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

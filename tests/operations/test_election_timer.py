@@ -1,7 +1,5 @@
 """Tests that a run raises the election timer of a large database, and restores it however the run ends."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests that run the commands of the manifests in ``examples/in-cluster`` with the permissions that they grant."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for commands on a healthy cluster in which exec fails."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Tests that a guarded change adds at most 30 s to the write stall that one node fault causes in an idle cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Versions, northd

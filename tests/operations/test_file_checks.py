@@ -1,7 +1,5 @@
 """``check`` and ``apply`` verify the files of running members before they restart any pod."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

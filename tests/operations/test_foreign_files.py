@@ -1,7 +1,5 @@
 """Database files left on a spare node never lead to advice that replaces a healthy cluster's data."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap guide``, which shows each step, checks its result and records the progress."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database, health

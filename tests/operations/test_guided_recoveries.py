@@ -1,7 +1,5 @@
 """Tests for ``check`` and ``guide`` with the recovery procedures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Tests for the lifetime of the helper pods through which a run accesses the nodes' files."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """Tests that newer runs never displace an unfinished run, in ``ovnswap history`` or in the cluster's records."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that the commands give the installer the list that the cluster really ends with."""
 
-from __future__ import annotations
-
 import json
 import re
 

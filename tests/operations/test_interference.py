@@ -4,8 +4,6 @@ The cluster is simulated, so all durations are in virtual time.
 """
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import math
 import re
 from contextlib import closing, suppress

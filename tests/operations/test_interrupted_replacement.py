@@ -1,7 +1,5 @@
 """Tests for the plans that are built while a replacement is incomplete."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.errors import BadInput

@@ -5,8 +5,6 @@ A case is named VERB-MEMBERS-INTERRUPTION-POINT-NUMBER-FOLLOWUP, so ``-k`` can s
 rollout. A known failure of the search ``interruptions`` stores the name in ``state.case``.
 """
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A node whose name looks like an IP address is treated like any other node."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

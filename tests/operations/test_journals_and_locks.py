@@ -1,7 +1,5 @@
 """Tests for old or damaged journals, lost or expired locks, and edited plans."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

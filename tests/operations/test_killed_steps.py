@@ -4,8 +4,6 @@ Each command runs in its own process and connects through a kubeconfig. Run this
 cover every step; other runs take a sample. ``--ovn-report DIR`` records the kills, stalls and exit codes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

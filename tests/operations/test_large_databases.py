@@ -1,7 +1,5 @@
 """Tests that plans and rehearsals use the size of the databases, and that the advice about a size works."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

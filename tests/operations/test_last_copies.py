@@ -4,8 +4,6 @@ In the main scenario, the first member loses its disk and bootstraps an empty cl
 too and joins that cluster. The second member then returns with all rows.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing, suppress
 from dataclasses import replace

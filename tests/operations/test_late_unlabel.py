@@ -1,7 +1,5 @@
 """Check that a removal needs no manual commands if the old node reboots or loses its pod early."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,8 +1,6 @@
 """Tests for the Lease lock of the Kubernetes executor, against the lab's API server and in virtual time."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 from contextlib import nullcontext
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Tests for the logs that ``status``, ``check``, ``apply`` and ``resume`` read from a live cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

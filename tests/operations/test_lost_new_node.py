@@ -1,7 +1,5 @@
 """The commands that ``status`` prints for a stopped run work, although the run's new node is down or deleted."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Tests for a member whose database file was deleted while its server runs."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

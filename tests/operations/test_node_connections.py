@@ -1,7 +1,5 @@
 """Tests that a change restarts no DPDK switch, and that a recovery reconnects the nodes before their rollout."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

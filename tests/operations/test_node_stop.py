@@ -1,7 +1,5 @@
 """Tests for ``check stop`` and ``apply stop`` with the Kubernetes executor and its lock, in virtual time."""
 
-from __future__ import annotations
-
 import json
 import re
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Tests that a change hands ovn-northd's lock to an updated pod, so that sb does not stall when a leader restarts."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A node whose files were not read may have the only copy, so no change drops it without the operator's consent."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """All commands agree on whether a killed run is open, and ``--gone`` expires when its node returns."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

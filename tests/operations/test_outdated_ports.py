@@ -1,7 +1,5 @@
 """Tests for the commands that report and delete outdated ports, with ``--backend kube`` on the simulator."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests that a plan built from a cluster file is valid in every lab that is built from the same file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import closing

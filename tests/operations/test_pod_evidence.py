@@ -1,7 +1,5 @@
 """Tests for the exec that reads the logs and certificates of a live pod. The script runs in a real shell."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The commands that run periodically put a bounded load on the cluster, however many nodes it has."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from contextlib import closing

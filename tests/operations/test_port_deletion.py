@@ -1,7 +1,5 @@
 """Delete outdated ports on real servers, through a lab's API server that enforces the roles in ``ci/rbac.yaml``."""
 
-from __future__ import annotations
-
 from contextlib import closing, contextmanager
 
 import pytest

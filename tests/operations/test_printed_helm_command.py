@@ -4,8 +4,6 @@ That server has no kubelet, so the members run in a lab. The lab gets the metada
 server gets every patch that ``apply`` sends to a workload. No real pod starts, so an upgrade that waits always fails.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

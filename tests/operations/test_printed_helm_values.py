@@ -4,8 +4,6 @@ The small chart selects its nodes as recent versions of Kube-OVN's chart v2 do. 
 tests make the changes of a run themselves.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The Python API applies, resumes and aborts a change with the lock, journal and checks of the commands."""
 
-from __future__ import annotations
-
 import re
 import signal
 from dataclasses import replace

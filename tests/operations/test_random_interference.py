@@ -3,8 +3,6 @@
 Writes must continue, no row may be lost, and rerunning the command must finish a stopped run.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A recovery restarts no more than it must, and reports its result correctly. A stopped repair names what is left."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from types import SimpleNamespace

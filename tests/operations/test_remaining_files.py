@@ -1,7 +1,5 @@
 """Tests that ``apply`` does not give up the old member while a remaining member's files are damaged."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for a running server whose file kube-ovn-monitor has replaced with a standalone copy."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from pathlib import Path

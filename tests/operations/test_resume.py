@@ -1,7 +1,5 @@
 """Tests for the status of an interrupted run, and for resuming it or rolling it back."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

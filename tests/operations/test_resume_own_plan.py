@@ -1,7 +1,5 @@
 """A user's procedure resumes as itself, unless the rest of its reviewed plan is no longer safe."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Continuing an interrupted run of a Python procedure. The name in the run record must never be imported."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A resumed recovery creates no second cluster and loses no rows if its lost nodes return after data was replaced."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import DATABASES, Database, health

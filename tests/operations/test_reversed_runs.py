@@ -1,7 +1,5 @@
 """``resume`` and ``status`` after printed commands have reversed a stopped run."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

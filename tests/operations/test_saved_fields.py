@@ -1,7 +1,5 @@
 """Runs restore the Deployment fields that they change temporarily."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import CENTRAL, saved_fields

@@ -1,7 +1,5 @@
 """Tests of a repair whose node runs a second cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for a replacement in which a member is lost, and the old and the new node then lead one database each."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``kubectl rollout undo`` can bring back the annotation with a saved progress deadline, which must not be restored."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests for the transfer that ends a stall of sb, although the leader checker can make it cost quorum."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """A run honors a request to stop before its first change. Afterwards, it stops where it said that it would."""
 
-from __future__ import annotations
-
 import re
 import signal
 from collections.abc import Iterator

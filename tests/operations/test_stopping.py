@@ -1,7 +1,5 @@
 """Tests that a run stops at a safe point after a signal, a stop condition or a request from another operator."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

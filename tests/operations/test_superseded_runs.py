@@ -1,7 +1,5 @@
 """``resume`` and ``abort --rollback`` do not act on a run that a later run has superseded."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Tests for leadership transfers on the releases whose leader checker can end the former leader's container."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests for ``apply --unattended``, which a Job's controller reruns in a new pod after each failure."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from dataclasses import replace

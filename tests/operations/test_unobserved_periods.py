@@ -1,7 +1,5 @@
 """Tests that ``apply`` reports the periods in which it could not observe the quorum of a real cluster."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

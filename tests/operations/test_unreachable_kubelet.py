@@ -1,7 +1,5 @@
 """Tests that Raft decides the verdict for a member whose exec fails, whatever the text of the error."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """A database file that cannot be read never counts as an empty disk."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests that a guarded run frees ovn-northd's lock if its holder stops responding, and only then."""
 
-from __future__ import annotations
-
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, replace
 

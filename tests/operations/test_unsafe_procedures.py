@@ -1,7 +1,5 @@
 """On a real cluster, an unsafe plan of a user does not start, but a change that has started can be finished."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

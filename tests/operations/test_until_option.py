@@ -1,7 +1,5 @@
 """``--until`` must name exactly one step."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for commands on a cluster whose pods only start if the leader of nb is in their NODE_IPS."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

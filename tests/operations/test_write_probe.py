@@ -1,7 +1,5 @@
 """Tests for the write probe, which measures write stalls on a real cluster."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Tests that output belongs only to the member that it names, because a repair kicks that member."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import DATABASES, Database, Fact

@@ -1,7 +1,5 @@
 """Tests for pasted output from real-world situations. Each input is either parsed correctly or rejected."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that findings include the root cause if the pasted input shows it."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Damaged input must not lead to advice that discards a copy which the complete input keeps."""
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -1,7 +1,5 @@
 """Tests for reading the output of the real GNU and BusyBox ``ls``."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests that abnormal messages in pasted input are shown and affect the verdict, even if no rule knows them."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests that formatting added by terminals, chats and editors does not change the parsed cluster."""
 
-from __future__ import annotations
-
 import html
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Fuzz tests: corrupted input must produce either a view with valid names or a ``BadInput`` error."""
 
-from __future__ import annotations
-
 import json
 import random
 

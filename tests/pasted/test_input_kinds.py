@@ -1,7 +1,5 @@
 """Tests for less common kinds of input, such as ``kubectl describe`` output and output from other OVN products."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests for inferring how ovn-central is installed from kubectl tables alone."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES

@@ -3,8 +3,6 @@
 A line that shows a change or a fault must either downgrade the verdict or be mentioned in the output.
 """
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -1,7 +1,5 @@
 """The work for a cluster file grows no faster than its workers, and JSON is not searched for commands."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

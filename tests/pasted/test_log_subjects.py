@@ -1,7 +1,5 @@
 """Tests that a log line is rated by whom it is about, and that the operator can accept one that blocks."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

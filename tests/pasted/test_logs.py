@@ -1,7 +1,5 @@
 """Tests for ovsdb-server and ovn-central logs, which do not show the current state but can point to a cause."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

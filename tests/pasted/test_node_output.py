@@ -1,7 +1,5 @@
 """Tests for reading recorded output of each version of node-files.sh, also after it was saved again or damaged."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for reading Kubernetes objects from kubectl's JSON and YAML output."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

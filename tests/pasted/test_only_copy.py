@@ -1,7 +1,5 @@
 """A plan from pasted output does not drop a running node whose files were not read."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

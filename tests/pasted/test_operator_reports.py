@@ -1,7 +1,5 @@
 """Tests for output that operators paste next to the statuses: file checks, client logs, labels and extra listings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 ``status`` accepts a single server's status, but a plan needs both databases and the pods.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

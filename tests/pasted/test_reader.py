@@ -1,7 +1,5 @@
 """Tests for building a view from the sample output in the Kube-OVN documentation, and from corrupted copies of it."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

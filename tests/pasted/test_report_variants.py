@@ -1,7 +1,5 @@
 """Tests that the same problem is recognized regardless of the tool, shell or order that an operator uses to show it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import replace

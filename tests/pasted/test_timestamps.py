@@ -3,8 +3,6 @@
 Newer output takes precedence. If the order is unknown, the less healthy state is used.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ A new state is the situation whose number is its seed. To inspect it, run
 ``python -m tests.support.truth show NUMBER``.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

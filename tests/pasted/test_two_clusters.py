@@ -1,7 +1,5 @@
 """Tests that input from two different clusters is rejected instead of being merged."""
 
-from __future__ import annotations
-
 import re
 from itertools import permutations
 

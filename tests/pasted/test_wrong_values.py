@@ -1,7 +1,5 @@
 """Tests for input with well-formed but wrong values, and for advice that needs evidence."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.errors import Refused

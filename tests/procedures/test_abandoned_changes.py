@@ -3,8 +3,6 @@
 The plan runs once. Each trial continues in a forked copy of the simulator, so it does not affect the run.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import traceback

@@ -1,7 +1,5 @@
 """The building blocks are the phases of the guarded plan, and reject every combination that would be unsafe."""
 
-from __future__ import annotations
-
 import random
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests that kube-ovn-controller lists every voter at each safe point, because it cannot reach an unlisted leader."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

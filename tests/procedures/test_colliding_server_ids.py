@@ -1,7 +1,5 @@
 """Tests for a repair in which the stale server's ID starts with the same four digits as a healthy member's."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for planning a change while an unrelated rollout of ovn-central is in progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Check that kube-ovn-controller restarts after the last leader change, in the releases that need it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ indented result. ``tests/support/cluster_descriptions.py`` defines the cluster s
 run this file with OVN_REWRITE=1, and review the recorded result. Each case is the simplest one that detects a mutant.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from functools import partial, partialmethod

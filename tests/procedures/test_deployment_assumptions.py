@@ -1,7 +1,5 @@
 """Each setting that a plan relies on has a check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Tests that the documented procedure reproduces the commands of the Kube-OVN documentation for any node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

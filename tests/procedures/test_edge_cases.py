@@ -1,7 +1,5 @@
 """Tests for rare cases that detect the mutants in ``tests/search_quality/test_source_mutants.py``."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The example procedures that are built from steps finish a change that was interrupted."""
 
-from __future__ import annotations
-
 import runpy
 from contextlib import closing
 from dataclasses import replace

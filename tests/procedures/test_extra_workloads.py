@@ -1,7 +1,5 @@
 """Tests for duration estimates and rehearsals of clusters that have optional client workloads."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the guarded procedures: preflight checks, step order, and resuming after an interruption."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The step lists in the docstrings of ``guarded.py`` match the plans."""
 
-from __future__ import annotations
-
 import ast
 import re
 from contextlib import closing

@@ -3,8 +3,6 @@
 ``python -m tests.procedures.test_incomplete_changes 200`` prints the outcomes for 200 random clusters.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Tests for the notes that keep Kube-OVN's installer from reverting a plan."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

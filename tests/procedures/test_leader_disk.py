@@ -1,7 +1,5 @@
 """Tests that a leader counts toward quorum only if it writes its own log entries to disk."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

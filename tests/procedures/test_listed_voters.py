@@ -1,7 +1,5 @@
 """The guarded procedure keeps every voter in the NODE_IPS of every running pod, wherever an order allows it."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

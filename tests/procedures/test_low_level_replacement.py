@@ -1,7 +1,5 @@
 """A replacement from low-level steps has the order and the metrics of the guarded procedure."""
 
-from __future__ import annotations
-
 import runpy
 from contextlib import closing
 from dataclasses import replace

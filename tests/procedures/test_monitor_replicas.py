@@ -1,7 +1,5 @@
 """A repair leaves kube-ovn-monitor with the replicas that it had, also after an interruption."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """A node's name can be the address of another member, for example after the nodes were renumbered."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_16_2

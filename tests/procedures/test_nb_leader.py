@@ -1,7 +1,5 @@
 """Tests for keeping the leaders in the NODE_IPS of starting pods and of the active ovn-northd."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from typing import Any

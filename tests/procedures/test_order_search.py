@@ -1,7 +1,5 @@
 """Tests for the search that finds the safest order of commands for a membership change."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.procedures.planning.order import search as order_search

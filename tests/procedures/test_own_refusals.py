@@ -1,7 +1,5 @@
 """A refusal by a user's procedure has the fix that its author wrote, and no other."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

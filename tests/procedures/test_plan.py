@@ -1,7 +1,5 @@
 """Tests for serializing, digesting and forecasting plans and steps."""
 
-from __future__ import annotations
-
 import json
 import typing
 from dataclasses import fields, replace

@@ -1,7 +1,5 @@
 """Tests for matching plans to clusters, loading saved plans, formatting requests and mutating plans."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

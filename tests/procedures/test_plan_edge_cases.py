@@ -1,7 +1,5 @@
 """Tests for plans and advice in rare cluster states. Each one detects a mutant that other tests missed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path

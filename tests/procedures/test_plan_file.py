@@ -1,7 +1,5 @@
 """``plan_from_text`` reads the same formats as ``ovnswap apply``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

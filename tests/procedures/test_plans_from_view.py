@@ -1,7 +1,5 @@
 """Tests that a plan from a view alone never gives up the unread files of a non-member."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

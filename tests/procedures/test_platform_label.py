@@ -1,7 +1,5 @@
 """Tests for clusters in which ovn-central selects a label that platforms such as Talos and k3s restore."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

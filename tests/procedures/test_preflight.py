@@ -1,7 +1,5 @@
 """Tests for the preflight checks of plans."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

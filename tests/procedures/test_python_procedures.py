@@ -1,7 +1,5 @@
 """Procedures named as ``package.module:function``, and saved plans, in plan, apply, rehearse and gate."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

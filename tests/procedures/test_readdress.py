@@ -1,7 +1,5 @@
 """Tests for members whose address has changed or whose Node object was deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.errors import BadInput, NothingToDo

@@ -1,7 +1,5 @@
 """Tests for the procedure that repairs a member in place."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

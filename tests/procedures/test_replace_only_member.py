@@ -1,7 +1,5 @@
 """Tests for replacing the member of a single-member cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """A plain list of steps with ``@resumable`` survives interruptions, and no step of its author is dropped silently."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

@@ -1,7 +1,5 @@
 """Tests for ``remove NODE --from-kubernetes``, which removes a node from both databases and then from Kubernetes."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A plan derives the omitted arguments of the ``RollNextPod`` steps that a user's code created."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

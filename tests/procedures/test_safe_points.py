@@ -1,7 +1,5 @@
 """Tests that no route calls a step safe while an election could stall sb or make a leader delete its database."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

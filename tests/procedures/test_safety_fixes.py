@@ -1,7 +1,5 @@
 """Fast regression tests for safety fixes that otherwise only long random runs would cover."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing

@@ -3,8 +3,6 @@
 Since Kubernetes 1.27, a replacement pod can become Ready while the deleted pod is still listed on the same node.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A user's plan starts only if its own steps keep quorum and pass a simulation without faults."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

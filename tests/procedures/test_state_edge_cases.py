@@ -1,7 +1,5 @@
 """Tests for plans and steps in rare cluster states. Each one detects a mutant that other tests missed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

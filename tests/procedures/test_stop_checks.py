@@ -1,7 +1,5 @@
 """Tests for the decision whether nodes may go down, on the simulator and on input files."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

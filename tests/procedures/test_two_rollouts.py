@@ -3,8 +3,6 @@
 The first rollout gives all pods the same NODE_IPS, and the second one removes the old node's address.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

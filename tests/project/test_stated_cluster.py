@@ -1,7 +1,5 @@
 """Tests that the scenarios and every command with a lab use the cluster that ovnswap.toml states."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The simulator takes the place of kind, so these tests do not need Docker.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

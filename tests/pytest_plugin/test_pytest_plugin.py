@@ -3,8 +3,6 @@
 ``kind`` is unavailable, as if without Docker.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

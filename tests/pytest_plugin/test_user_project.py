@@ -1,7 +1,5 @@
 """The pytest plugin in a project that has none of this repository's configuration."""
 
-from __future__ import annotations
-
 import importlib.util
 import shutil
 

@@ -1,7 +1,5 @@
 """Fixtures for the tests on the kind cluster, which only run with ``--ovn-backend kind``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

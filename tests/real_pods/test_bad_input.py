@@ -1,7 +1,5 @@
 """Tests that a wrong cluster selection or an unusable cluster causes a one-line error and no change."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

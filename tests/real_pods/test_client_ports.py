@@ -1,7 +1,5 @@
 """Tests, on real pods, of a replacement whose new node has a firewall that blocks the client ports."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

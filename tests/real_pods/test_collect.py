@@ -1,7 +1,5 @@
 """Tests the script from ``ovnswap collect`` on a real cluster, with the roles in ``ci/rbac.yaml``."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Tests the loss of a control plane node during a run. The node hosts an API server, etcd and an OVN member."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

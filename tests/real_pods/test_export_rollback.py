@@ -1,7 +1,5 @@
 """Run ``plan.sh`` and its printed rollback on real pods, with real kubectl and only the roles in ``ci/rbac.yaml``."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@ One test injects a fault at every odd step and another at every even step, so th
 fault types rotate. ``--ovn-seed`` selects the first type, and thereby the combinations of step and fault.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import cycle

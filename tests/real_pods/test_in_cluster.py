@@ -1,7 +1,5 @@
 """Tests that run the image and the manifests of ``examples/in-cluster`` in the kind cluster."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from pathlib import Path

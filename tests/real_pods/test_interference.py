@@ -1,7 +1,5 @@
 """Tests for ``apply`` on real pods while other users change the cluster or a node is unresponsive."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

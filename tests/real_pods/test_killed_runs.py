@@ -6,8 +6,6 @@ only adds the startup time. The delays vary, so that kills happen before, during
 The second test kills the run at random steps, and continues with ``ovnswap resume`` from another state directory.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -3,8 +3,6 @@
 The test only reads routes and configuration. It sends no packet to these addresses.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re

@@ -1,7 +1,5 @@
 """Replace a dead member on real pods, while kubectl watches that every healthy node keeps a Ready ovs-ovn pod."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import contextmanager
 from itertools import chain

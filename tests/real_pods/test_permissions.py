@@ -1,7 +1,5 @@
 """Tests that ``apply`` is refused before any change if a required permission of ``ci/rbac.yaml`` is missing."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 

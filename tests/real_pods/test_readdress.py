@@ -4,8 +4,6 @@ Control plane nodes cannot change their address, because etcd and the API server
 therefore needs a lab in which a worker is a member (``LAB_CONTROL_PLANES=1``).
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Each test leaves the cluster healthy, so the next test can reuse it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

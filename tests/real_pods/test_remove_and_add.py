@@ -3,8 +3,6 @@
 Run with ``--ovn-report DIR`` to get a transcript with the client's stall at each step.
 """
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -4,8 +4,6 @@ The tests modify a copy of the ovn-central Deployment that has no pods and is in
 reinstall the lab's own Deployment with the release under test.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from contextlib import suppress

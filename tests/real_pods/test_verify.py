@@ -1,7 +1,5 @@
 """Tests that ``verify`` notices, on real pods, that new pods would get no network."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

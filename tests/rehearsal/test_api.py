@@ -1,7 +1,5 @@
 """Tests for ``harness.rehearse``: determinism across executors, invalid options and worker failures."""
 
-from __future__ import annotations
-
 import pickle
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Tests for the options of a rehearsal case: a fixed plan, another leader, the operator's pace and the release."""
 
-from __future__ import annotations
-
 import pickle
 from contextlib import closing
 from dataclasses import replace

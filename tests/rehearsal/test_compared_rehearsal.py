@@ -1,7 +1,5 @@
 """The case loop of ``ovnswap rehearse --backend kind``, with real ovsdb-server processes in place of the real pods."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

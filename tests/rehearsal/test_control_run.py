@@ -1,7 +1,5 @@
 """Tests for control runs, which decide whether a failure is attributed to the fault or to the procedure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap rehearse --dask``."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for the verdict on a recovery after most members lost their disks and bootstrapped an empty cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

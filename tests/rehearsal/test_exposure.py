@@ -1,7 +1,5 @@
 """Check the measurement of a procedure's exposure, and how a rehearsal reports it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests for a member that fails between the leadership transfer and the kick of the same step."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the fault tables are complete and consistent with the simulator."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

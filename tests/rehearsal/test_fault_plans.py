@@ -1,7 +1,5 @@
 """Tests for generating single faults and pairwise-covering combinations of faults."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations, islice
 

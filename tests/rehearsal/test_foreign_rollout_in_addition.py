@@ -1,7 +1,5 @@
 """Tests for a rollout that another operator starts near the end of an addition."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Versions

@@ -1,7 +1,5 @@
 """Rehearsals do not blame a repair for a rollout that another operator pauses or starts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

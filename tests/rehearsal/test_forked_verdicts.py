@@ -1,7 +1,5 @@
 """Tests that a case has the same verdict in a forked run and in a fresh run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap rehearse --from``, which starts the simulator from the database files of real servers."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import closing
 from pathlib import Path

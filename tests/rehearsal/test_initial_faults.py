@@ -1,7 +1,5 @@
 """Tests for labs that start with a fault."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

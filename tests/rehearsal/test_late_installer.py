@@ -1,7 +1,5 @@
 """Tests of an installer that restores the old member list during the last steps of an addition."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 

@@ -4,8 +4,6 @@ A cluster without a leader gets a second wait with randomized timers, because fi
 votes. See :meth:`harness.rehearsal.single_run.RehearsalRun._end_faults_and_settle`.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

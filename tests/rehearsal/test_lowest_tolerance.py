@@ -1,7 +1,5 @@
 """Check that faults are injected at the moment when a step's fault tolerance is lowest."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Check that no membership change reports success if a remaining member has lost its label."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that a run which takes the result of another run gets the same summary as if it had run to its end."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

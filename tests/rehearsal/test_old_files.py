@@ -1,7 +1,5 @@
 """Tests for the initial fault ``old-files`` and the gate's cluster that uses it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the optional fault that deletes the old node's Node object during a rehearsal."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

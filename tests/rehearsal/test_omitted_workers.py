@@ -1,7 +1,5 @@
 """Tests that a lab which omits most workers gives the results of the whole cluster."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import dataclass, replace

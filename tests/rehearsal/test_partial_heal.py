@@ -1,7 +1,5 @@
 """Tests for partial healing, in which some nodes stay broken and the others must converge without them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests for ``ovnswap rehearse --backend ovsdb``, which injects a sample of faults on real servers."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Tests for writing and validating rehearsal receipts, and for replay commands."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import replace

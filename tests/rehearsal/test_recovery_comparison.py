@@ -3,8 +3,6 @@
 Regenerate the table with ``OVN_REWRITE=1 pytest tests/rehearsal/test_recovery_comparison.py``.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

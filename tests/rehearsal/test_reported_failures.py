@@ -1,7 +1,5 @@
 """Tests for the checks of a failure before a rehearsal reports it: fresh runs, exemptions and known OVS bugs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests for resuming a change on a release whose leader deletes its database after an early kick."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that rehearsals inject faults at the requested points and give the correct verdicts."""
 
-from __future__ import annotations
-
 import functools
 import pickle
 import subprocess

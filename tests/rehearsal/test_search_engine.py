@@ -1,7 +1,5 @@
 """Tests for the building blocks of the fault search: determinism checks, shrinking and faults at elections."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that a second cluster counts against a procedure, unless the fault alone bootstraps one in an idle cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Tests for a simulated second operator who removes another member concurrently and retries after errors."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that step contracts have their own IDs, and that old mutant records are converted to them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

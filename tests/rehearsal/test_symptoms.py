@@ -1,7 +1,5 @@
 """Tests that partial healing and control runs read a problem's symptom, and not the text of its message."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

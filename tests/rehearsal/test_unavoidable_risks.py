@@ -1,7 +1,5 @@
 """Tests that a fault during a change is exempt only in the states that the change cannot avoid."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

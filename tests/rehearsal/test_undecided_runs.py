@@ -1,7 +1,5 @@
 """A failed run whose control runs were stopped counts as neither a failure nor a pass."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Repair and recovery on a release whose start script never replaces an unreadable database file."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

@@ -1,7 +1,5 @@
 """Check that a fault which targets a Raft role waits until a node has that role."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

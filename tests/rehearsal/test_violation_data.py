@@ -1,7 +1,5 @@
 """Tests that verdicts read violations as data, and not from the text of their messages."""
 
-from __future__ import annotations
-
 import math
 import pickle
 from dataclasses import replace

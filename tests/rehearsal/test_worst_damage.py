@@ -1,7 +1,5 @@
 """Tests for the order of a failed run's reasons, the grouping of failures, and a plan's reaction to a failed call."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the lines that redirected output shows during a long step."""
 
-from __future__ import annotations
-
 from queue import SimpleQueue
 
 from harness.procedures.steps import PauseRollout

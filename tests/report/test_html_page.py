@@ -1,7 +1,5 @@
 """Tests for the HTML report: its text, its charts, and that it is self-contained and has no scripts."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

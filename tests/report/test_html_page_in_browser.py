@@ -1,7 +1,5 @@
 """Browser tests for the HTML report: screen sizes, color schemes and keyboard access."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

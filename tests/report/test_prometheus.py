@@ -1,7 +1,5 @@
 """Tests for the Prometheus format, and for the metric names in the documentation and the alert rules."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

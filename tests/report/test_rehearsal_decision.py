@@ -1,7 +1,5 @@
 """The decision of a rehearsal answers a change board's questions, in the terminal and at the top of the page."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The grid of a rehearsal's HTML report shows the worst run for each step and fault type, and how to replay it."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import re

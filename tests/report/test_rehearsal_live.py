@@ -1,7 +1,5 @@
 """Tests for the live progress display of a rehearsal."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

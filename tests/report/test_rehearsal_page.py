@@ -1,7 +1,5 @@
 """The HTML report of a rehearsal has the information that a change board needs, in the order in which it is read."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

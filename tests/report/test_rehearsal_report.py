@@ -1,7 +1,5 @@
 """A rehearsal states its size before it starts, and its report shows the plan even if it stops early."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A rehearsal states how long writes stall and in which case, and its replay commands show the same stalls."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

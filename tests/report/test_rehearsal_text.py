@@ -1,7 +1,5 @@
 """Tests for the text report of a rehearsal, including runs with two faults."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that a replay command omits a stated setting only if ovnswap.toml gives the run the same value."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

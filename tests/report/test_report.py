@@ -1,7 +1,5 @@
 """Tests for human-readable output: scripts, runbooks, tables, status reports and live progress."""
 
-from __future__ import annotations
-
 import io
 import os
 import re

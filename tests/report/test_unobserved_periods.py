@@ -1,7 +1,5 @@
 """Tests that reports show the limits of their measurements on a real cluster."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

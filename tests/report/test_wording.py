@@ -1,7 +1,5 @@
 """Tests for the numbering of remediation steps."""
 
-from __future__ import annotations
-
 from harness.report.wording import format_remediation
 
 

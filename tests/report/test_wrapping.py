@@ -1,7 +1,5 @@
 """Tests that wrapping splits prose but keeps commands on one line."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cli.app import COMMANDS

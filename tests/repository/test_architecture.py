@@ -4,8 +4,6 @@ Each rule is a function that yields the violations in a module's syntax tree. Ev
 violates it, so that a broken rule cannot pass unnoticed.
 """
 
-from __future__ import annotations
-
 import ast
 import shutil
 import subprocess

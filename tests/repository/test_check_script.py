@@ -1,7 +1,5 @@
 """Tests for the stages that ``ci/check.sh`` and ``.ci/run`` start for each target. All called programs are stubs."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The download and build scripts do not delete the user's files from a directory that the user chose."""
 
-from __future__ import annotations
-
 import runpy
 import subprocess
 from pathlib import Path

@@ -1,9 +1,9 @@
 """Tests for the source transformation that bench/compile.py applies before compiling."""
 
-from __future__ import annotations
-
 import runpy
+from annotationlib import Format
 from types import CodeType
+from typing import Final
 
 from tests.support.paths import ROOT
 
@@ -11,10 +11,7 @@ COMPILE = runpy.run_path(str(ROOT / "bench" / "compile.py"))
 
 SOURCE = '''"""A module."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TypeVar
 
 PERIOD = 0.5
 NAMES: tuple[str, ...] = (
@@ -44,7 +41,7 @@ def test_compiler_hints_make_constants_final_and_drop_runtime_freezing() -> None
     transformed = COMPILE["add_compiler_hints"](SOURCE)
     names: dict[str, object] = {}
     exec(transformed, names)
-    assert names["__annotations__"] == {"PERIOD": "Final", "NAMES": "Final[tuple[str, ...]]"}
+    assert names["__annotate__"](Format.VALUE) == {"PERIOD": Final, "NAMES": Final[tuple[str, ...]]}
     point = names["moved"](names["Point"](1))  # type: ignore[operator]
     assert (point, hash(point)) == (names["Point"](4), hash((4,)))  # type: ignore[operator]
     point.x = 5

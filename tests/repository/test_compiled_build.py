@@ -1,7 +1,5 @@
 """Check that the compiled simulator (bench/compile.py) behaves exactly like the pure Python one."""
 
-from __future__ import annotations
-
 import json
 import os
 import runpy

@@ -1,7 +1,5 @@
 """Tests for the complexity limit in ``make lint``."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Check that scenarios/corpus/README.md lists the runs and lint rules that detect each hazard."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

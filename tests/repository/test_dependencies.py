@@ -1,7 +1,5 @@
 """Check that the declared dependencies are used and locked."""
 
-from __future__ import annotations
-
 import ast
 import re
 import tomllib

@@ -8,8 +8,6 @@ the commands below it run.
 ``make regenerate`` records the tutorial's output again. In the quickstart's excerpts, it updates only the numbers.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

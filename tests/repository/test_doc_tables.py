@@ -3,8 +3,6 @@
 To regenerate them, run ``OVN_REWRITE=1 pytest tests/repository/test_doc_tables.py``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable

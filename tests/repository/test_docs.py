@@ -1,7 +1,5 @@
 """Check the links, file names and options in the documentation. ``test_doc_examples.py`` runs its examples."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Check that the Python API in ``tests/data/documented_api.txt`` keeps working, even if the manual is regenerated."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import re

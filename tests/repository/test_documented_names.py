@@ -1,7 +1,5 @@
 """Check that the names in the documentation exist, and that the code that users copy has only documented names."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re
@@ -48,7 +46,7 @@ FILE_SUFFIXES = (".py", ".md", ".json", ".txt")
 USER_PAGES = [page for folder in ("how-to", "reference") for page in sorted((ROOT / "docs" / folder).glob("*.md"))]
 UNLISTED_NAMES = {"harness": {"History", "Monitor"}, "harness.strategies": {"cases", "planned_faults"}}
 """The names that are useful only with internal modules. They keep working, because an earlier manual showed them."""
-MISSING = object()
+MISSING = sentinel("MISSING")
 
 
 def resolve(full_name: str) -> object:

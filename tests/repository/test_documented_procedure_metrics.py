@@ -1,7 +1,5 @@
 """Check the single-fault results that ``make judge-page`` stores, and their table in the documentation."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The checks read passages: a paragraph, table row or command of a page, or a string of a Python module.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Callable, Iterator

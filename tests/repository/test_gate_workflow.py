@@ -1,7 +1,5 @@
 """Run the shell commands of ``ci/github/gate.yaml`` in a repository with changed runbooks."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

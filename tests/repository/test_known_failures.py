@@ -1,7 +1,5 @@
 """The table of known failures must exempt only its own entries, and only while they still fail."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

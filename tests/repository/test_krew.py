@@ -1,7 +1,5 @@
 """Tests for the kubectl plugin archive and manifest that are built for krew."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for the manifests of the kind lab, where they differ from the simulator's workloads that they are based on."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The offline image's health check and leader checker, with stubs for the programs that they call."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

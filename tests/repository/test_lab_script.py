@@ -1,7 +1,5 @@
 """Tests for the parts of ``ci/lab.sh`` that work without Docker: the kind configuration and the error handling."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ Each action in ``decisions.sh`` is replaced by a stub that sends a request to th
 scripts from identical fake hosts, and expects the same requests in the same order.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The manual's table of limits matches the constants that enforce them."""
 
-from __future__ import annotations
-
 import re
 
 from harness.cli import replay_records

@@ -3,8 +3,6 @@
 ``ci/lab.sh`` and pytest are replaced by stubs. CI runs the script with the real programs.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

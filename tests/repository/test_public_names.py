@@ -1,7 +1,5 @@
 """Check that the public API is documented, and that the imports and examples in the documentation work."""
 
-from __future__ import annotations
-
 import ast
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests for ``make regenerate``, and for the statements of the default release that it rewrites."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

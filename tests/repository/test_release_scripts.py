@@ -1,7 +1,5 @@
 """Tests for the release scripts that need no build. ``make nightly-install`` runs the others."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import shutil

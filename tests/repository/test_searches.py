@@ -1,7 +1,5 @@
 """Tests for the plugin that runs a search on stored and new states, using a small generated suite."""
 
-from __future__ import annotations
-
 import json
 import random
 import shlex

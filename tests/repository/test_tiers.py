@@ -1,7 +1,5 @@
 """Tests for the tier and sampling plugins, using a small generated suite."""
 
-from __future__ import annotations
-
 import sys
 
 import hypothesis

@@ -1,7 +1,5 @@
 """Check that the manual and the snapshots of the commands use the glossary's word for each concept."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

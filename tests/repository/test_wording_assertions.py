@@ -1,7 +1,5 @@
 """Tests of the script that lists quoted messages, and of the helpers that replace such quotes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ci import wording_assertions

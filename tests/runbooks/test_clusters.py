@@ -1,7 +1,5 @@
 """Tests for inferring a cluster from the names, addresses and IDs in a runbook."""
 
-from __future__ import annotations
-
 import ipaddress
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Only commands count toward the limit of an analyzed file, and the refusal names that limit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """An exported plan gets a verdict after any edit, and the verdict accounts for the edit."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests for the files that a script may read outside its own directory."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.gate.base_commit import BaseCommit

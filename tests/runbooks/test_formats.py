@@ -1,7 +1,5 @@
 """Tests that a command in a document is parsed or reported in any markup, and that output and prose are ignored."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine

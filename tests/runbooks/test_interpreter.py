@@ -1,7 +1,5 @@
 """Tests that the script interpreter is isolated from the host and always terminates."""
 
-from __future__ import annotations
-
 import json
 import sys
 import tracemalloc

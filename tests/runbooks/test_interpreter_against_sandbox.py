@@ -4,8 +4,6 @@ To compare the mutants for a range of seeds, run ``python -m tests.runbooks.test
 FIRST LAST``.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests that each lint rule reports its mistake at the right line, and accepts a correct runbook."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

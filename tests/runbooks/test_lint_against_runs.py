@@ -5,8 +5,6 @@ that need several faults or a different initial state are covered by the failure
 ``hazards``).
 """
 
-from __future__ import annotations
-
 import random
 import re
 from pathlib import Path

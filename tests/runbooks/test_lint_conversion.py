@@ -1,7 +1,5 @@
 """Tests for the lint note about recoveries that depend on ``ovsdb-tool cluster-to-standalone``."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the lint rules that check an exported plan after it was edited."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from contextlib import closing

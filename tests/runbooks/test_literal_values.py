@@ -1,7 +1,5 @@
 """Tests for lint and gate on runbooks with hard-coded server IDs and addresses."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

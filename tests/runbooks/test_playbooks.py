@@ -1,7 +1,5 @@
 """Tests for Ansible playbooks. Each task is either mapped to its target hosts or reported as unrecognized."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

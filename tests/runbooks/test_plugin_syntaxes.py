@@ -1,7 +1,5 @@
 """A runbook gets the same result from ``lint`` in both syntaxes of ``kubectl ko``."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

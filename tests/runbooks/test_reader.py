@@ -1,7 +1,5 @@
 """Tests for converting documents and scripts to steps, without silently skipping any command."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

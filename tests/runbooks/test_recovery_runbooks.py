@@ -1,7 +1,5 @@
 """Tests that lint passes correct recovery scripts, and reports the cause of the failure for wrong ones."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that a request is attributed to the line of a program that chose the command."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that lint gives the same result for a script regardless of the language and commands that its author chose."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the verdicts on the runs of scripts, and for the order of their faults."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

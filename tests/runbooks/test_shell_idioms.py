@@ -1,7 +1,5 @@
 """Tests that common shell idioms neither exhaust the tracer nor force the sandbox."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

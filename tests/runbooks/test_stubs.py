@@ -1,7 +1,5 @@
 """Tests for ``--stub``, and for scripts that wrap ``ovnswap apply``."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for inferring the host on which a command runs from the prose around it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

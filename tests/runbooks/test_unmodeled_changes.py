@@ -1,7 +1,5 @@
 """Tests for version changes, commands for other applications, and waits for the removal of a database."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from contextlib import closing

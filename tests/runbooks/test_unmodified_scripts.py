@@ -1,7 +1,5 @@
 """Tests for running unmodified scripts against a lab: their isolation, their inferred cluster and their verdict."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

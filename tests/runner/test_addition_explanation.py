@@ -1,7 +1,5 @@
 """The explanation of write stalls, and the fixes for a procedure that adds a node."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The inputs are in ``tests/support/damage_inputs.py``. No damage needs an injected fault.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import re

@@ -1,7 +1,5 @@
 """Tests for steps and the runner in rare cases. Each one detects a mutant that other tests missed."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The explanation of a failed run, in rehearsals, the gate and scenarios."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import traceback

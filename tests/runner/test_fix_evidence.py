@@ -1,7 +1,5 @@
 """An explanation has a fix only if the run shows the mistake that the fix corrects."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A fix advises a precaution only if the procedure does not already take it."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

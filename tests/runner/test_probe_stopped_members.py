@@ -1,7 +1,5 @@
 """The write probe tells a stopped member from an outage of the database."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 

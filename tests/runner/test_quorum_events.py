@@ -1,7 +1,5 @@
 """Tests that quorum is evaluated when it changes, and not only when a procedure happens to poll the cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for ``RunRecorder``, which records a run for reports without affecting it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from fake_raft.messages import AppendReply, AppendRequest, Entry, VoteRequest

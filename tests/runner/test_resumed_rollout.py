@@ -1,7 +1,5 @@
 """A run pauses the rollout that an installer starts after the run's last restart of ovn-central."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from types import SimpleNamespace

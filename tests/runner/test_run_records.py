@@ -1,7 +1,5 @@
 """Tests for the outputs of a run: the journal, the recording, the write probe and the events sent to the monitor."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests for the runner: preconditions, retries, interruptions and the journal."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

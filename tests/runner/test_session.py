@@ -1,7 +1,5 @@
 """Tests that every mutation passes through ``ExecutorWrapper.perform`` and is known to the invariants."""
 
-from __future__ import annotations
-
 import inspect
 from contextlib import closing
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """A run that stops at a precondition names the command that finishes the change."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

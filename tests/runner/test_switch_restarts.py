@@ -1,7 +1,5 @@
 """Tests of the measurement and the forecast of ovs-ovn restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A run stops promptly if another tool removes a leader from OVN_DB_IPS, and its reports state that stall."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """A waiting run shows the reason that applies now, in its events and on the terminal."""
 
-from __future__ import annotations
-
 import io
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A step can report a warning, which reaches the observers and the journal without stopping the run."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tests for ``scenario.observe``, and for the outcome of a change that was not finished."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for ``scenario.restore_missing_pods``."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

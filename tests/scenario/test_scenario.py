@@ -1,7 +1,5 @@
 """Tests for ``harness.scenario``, the API for scenarios in users' repositories."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the gate's mutation testing, on a sample of mutants. ``make gate`` runs all mutants of all procedures."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from types import SimpleNamespace

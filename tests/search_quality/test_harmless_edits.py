@@ -1,7 +1,5 @@
 """Keep the edits that measure the gate's false alarm rate in step with the examples."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.harmless_edits import EDITS

@@ -3,8 +3,6 @@
 The search is given only an unsafe membership change and the fault types. It has no knowledge of the failure.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bench import hunt

@@ -1,7 +1,5 @@
 """Check that the mutation score counts a mutant as killed exactly if ``ovnswap gate`` exits with code 1 on it."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import replace

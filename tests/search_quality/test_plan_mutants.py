@@ -3,8 +3,6 @@
 ``ovnswap gate --mutants`` covers the bugs that appear only with a fault (see docs/how-to/gate.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace

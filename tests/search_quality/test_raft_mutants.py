@@ -3,8 +3,6 @@
 The search is given only a procedure, a few fault types and the invariants. It must find nothing in the correct model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

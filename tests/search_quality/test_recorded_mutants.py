@@ -3,8 +3,6 @@
 The whole file takes about ten CPU minutes. Set ``OVN_SAMPLE`` to an arbitrary word to run only a sample.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Check that shrinking removes unrelated faults and the random schedule from a failure caused by a mutant."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

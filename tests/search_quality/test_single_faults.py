@@ -4,8 +4,6 @@ The tests use a fixed sample of the injection points. ``ovnswap rehearse`` tries
 the fault if the fault does the same damage without a procedure. This is accepted only for certain fault types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

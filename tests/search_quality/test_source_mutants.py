@@ -1,8 +1,5 @@
 """Inject bugs that once passed the whole suite into the source, and check that a specific test now detects each one."""
 
-from __future__ import annotations
-import __future__
-
 import inspect
 import sys
 import textwrap
@@ -231,8 +228,7 @@ def apply_mutant(mutant: SourceMutant, patch: pytest.MonkeyPatch) -> None:
     source = textwrap.dedent(inspect.getsource(original))
     assert source.count(mutant.old) == 1, "the source has changed -> update the mutant"
     namespace: dict[str, Any] = {}
-    flags = __future__.annotations.compiler_flag
-    exec(compile(source.replace(mutant.old, mutant.new), mutant.where, "exec", flags), original.__globals__, namespace)
+    exec(compile(source.replace(mutant.old, mutant.new), mutant.where, "exec"), original.__globals__, namespace)
     importers = [item for item in [*sys.modules.values()] if not classes and vars(item).get(name) is original]
     for item in importers or [owner]:
         patch.setattr(item, name, namespace[name])

@@ -1,7 +1,5 @@
 """Check the README that classifies the mutants that survive the gate without a baseline."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests that the built-in shell and its tools give the same output and exit code as bash and the real tools."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

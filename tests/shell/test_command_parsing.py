@@ -1,7 +1,5 @@
 """Tests for parsing shell commands and kubectl arguments."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

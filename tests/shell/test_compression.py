@@ -1,7 +1,5 @@
 """The lab's gzip and tar stop decompressing at the size limit."""
 
-from __future__ import annotations
-
 import base64
 import io
 import tarfile

@@ -1,7 +1,5 @@
 """Tests for the options of cp, install and find in the lab's shell."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the built-in shell either runs a random script exactly like bash, or reports it as unsupported."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the model of ``kubectl ko``, in particular how it selects the leader's pod."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The lab's mktemp creates its file where the real program does."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

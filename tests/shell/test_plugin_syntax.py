@@ -1,7 +1,5 @@
 """Tests for the two syntaxes of ``kubectl ko``. The pairs follow the migration table in Kube-OVN's documentation."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

@@ -1,7 +1,5 @@
 """The built-in shell stops a script that would exhaust the memory, and names the limit that it reached."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.shell import filesystem, interpreter

@@ -1,7 +1,5 @@
 """Tests that the built-in awk, sed and grep match the real programs, or else decline the command."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from functools import partial

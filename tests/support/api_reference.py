@@ -4,10 +4,9 @@ Every name in the manual is a promise. The generators therefore show only the na
 step, argument or field stays internal until it is added.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
+from annotationlib import Format, get_annotations
 from collections.abc import Sequence
 from dataclasses import MISSING, fields
 from typing import Any
@@ -104,7 +103,7 @@ def format_steps() -> str:
 
 def format_method(name: str, member: Any) -> tuple[str, ...]:
     function: Any = member.fget if isinstance(member, property) else member
-    signature = inspect.signature(function)
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     untyped = [item.replace(annotation=item.empty) for item in signature.parameters.values() if item.name != "self"]
     parameters = "" if isinstance(member, property) else str(inspect.Signature(untyped))
     summary = format_summary(function)
@@ -113,7 +112,7 @@ def format_method(name: str, member: Any) -> tuple[str, ...]:
 
 
 def format_view_member(name: str) -> tuple[str, ...]:
-    types = {field.name: field.type for field in fields(ClusterView)}
+    types = get_annotations(ClusterView, format=Format.STRING)
     if name in types:
         return f"`{name}`", f"`{types[name]}`", parse_docstring(ClusterView)[1][name]
     return format_method(name, getattr(ClusterView, name))

@@ -4,8 +4,6 @@ It stores objects as plain JSON and supports only simple patches. It does not mo
 behavior use a lab or a real cluster.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

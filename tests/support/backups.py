@@ -1,7 +1,5 @@
 """Create backup files for the tests of ``restore``."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

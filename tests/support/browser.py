@@ -1,7 +1,5 @@
 """Helpers that take screenshots and measure the layout of a page in headless Chromium."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

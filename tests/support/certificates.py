@@ -1,7 +1,5 @@
 """Real certificates and CA bundles, with programs that read them in place of the files in /var/run/tls."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Helpers that run ``ovnswap`` commands in the test's process or in a subprocess."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -7,8 +7,6 @@ Nodes are named a, b, c and so on, and the last two are spares. Node a is the in
 ``@c`` stands for the address of c.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import cache, cached_property

@@ -4,8 +4,6 @@ Each kind of damage is written in three forms: the steps of a plan, a shell scri
 block. Every form starts from three healthy members. The keyword ``is_harmful`` selects the variant.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Sequence
 from functools import partial

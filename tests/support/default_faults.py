@@ -1,7 +1,5 @@
 """Replace the default fault list, for tests that depend on the sample that a run limit selects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from unittest.mock import patch

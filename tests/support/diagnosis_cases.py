@@ -1,7 +1,5 @@
 """Test clusters for each diagnosis condition: one that has the condition, and a similar one that does not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Runbooks that contain the commands of the Kube-OVN documentation, with our own prose and recorded output."""
 
-from __future__ import annotations
-
 from tests.support.golden import commands
 from tests.support.paths import TRANSCRIPTS_DIR
 

@@ -3,8 +3,6 @@
 This shares no code with the list of permissions that ``plan.sh`` checks.
 """
 
-from __future__ import annotations
-
 import re
 
 import yaml

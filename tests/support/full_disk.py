@@ -1,7 +1,5 @@
 """Make writes to regular files fail, as they do on a full disk."""
 
-from __future__ import annotations
-
 import resource
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Settings and runbooks for the tests of the gate."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Inputs and markers for the tests that run programs in the gate's sandbox."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.emulator.sandbox import bubblewrap

@@ -1,7 +1,5 @@
 """Build a Git repository in the current directory."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Mapping

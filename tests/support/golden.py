@@ -1,7 +1,5 @@
 """Helpers for the golden files in ``tests/data/transcripts``. Set OVN_REWRITE=1 to regenerate the files."""
 
-from __future__ import annotations
-
 import os
 
 from harness.cluster import ClusterView

@@ -4,8 +4,6 @@ Each edit is gated against the unchanged example, as ``gate --base`` would do. E
 are model-labelled. Run ``python -m tests.support.harmless_edits [--runs N] [NAME...]``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Read Helm commands in tests, with ovnswap's reader and with real Helm."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

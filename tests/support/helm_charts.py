@@ -1,7 +1,5 @@
 """Small charts with the shape of Kube-OVN's, and a chart repository on 127.0.0.1 that serves them to real Helm."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

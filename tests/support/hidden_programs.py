@@ -1,7 +1,5 @@
 """Run a test as if OVS and OVN were not installed."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

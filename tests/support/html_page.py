@@ -1,7 +1,5 @@
 """Sample recordings and an HTML parser for the tests of the HTML report."""
 
-from __future__ import annotations
-
 from html.parser import HTMLParser
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """Loads the manifests in ``examples/in-cluster``, and derives the command line and environment of their pods."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import product
 from string import Template

@@ -3,8 +3,6 @@
 The operator uses only the CLI and a shell. The checks read the servers directly, and do not use the diagnosis.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -7,8 +7,6 @@ A test whose other inputs can fail in a listed way asserts that :func:`find_unli
 Assert that no rows are lost and that no "safe" verdict is false before you call this module.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """A sample runbook for the tests of lint and the gate."""
 
-from __future__ import annotations
-
 ADD_RUNBOOK = """\
 ```
 kubectl ko nb backup

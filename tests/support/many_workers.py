@@ -1,7 +1,5 @@
 """Clusters with many workers, for the tests that compare a lab that omits most of them with the whole cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Database files of one member, intact or damaged, for tests of the file check."""
 
-from __future__ import annotations
-
 import uuid
 
 from fake_raft import Disk

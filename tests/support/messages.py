@@ -1,7 +1,5 @@
 """Helpers that check the data in a message without depending on its wording."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Helpers for tests of ``ovnswap status -o prometheus``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

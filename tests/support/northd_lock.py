@@ -1,7 +1,5 @@
 """Helpers that find and place ovn-northd's lock in a lab."""
 
-from __future__ import annotations
-
 from harness.cluster import DATABASES
 from harness.cluster.northd import ACTIVE_STATUS, REQUEUE
 from harness.executor import LabExecutor

@@ -1,7 +1,5 @@
 """Helpers for the Markdown pages of the manual."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.paths import ROOT

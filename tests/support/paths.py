@@ -1,7 +1,5 @@
 """Paths of the repository and of the test data."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]

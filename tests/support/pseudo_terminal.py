@@ -1,7 +1,5 @@
 """Run a program in a pseudo-terminal without losing its last output."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -1,7 +1,5 @@
 """A repository from ``ovnswap init``, in which a test runs the gate's step of the workflow as a pull request would."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Builds Raft event histories by hand. A test starts with a valid history and adds events that violate a property."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from harness.cluster import Database

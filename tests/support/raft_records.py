@@ -1,7 +1,5 @@
 """Build the records of a clustered database file, in the format of ovsdb(5)."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

@@ -4,8 +4,6 @@ Needs Git history and ovsdb-tool.
 The release's own code writes every kind of file that users store. Never edit the results by hand.
 """
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -4,8 +4,6 @@ It uses no symmetry or ordering reductions. Each server tracks its own term, vot
 different terms can act at any time. The model is slow, so use it only with small bounds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Sample rehearsal results for the tests of the HTML report."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime

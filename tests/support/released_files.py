@@ -1,7 +1,5 @@
 """Read the records in ``tests/data/released``, whose README describes them."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 import tempfile

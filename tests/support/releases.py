@@ -1,7 +1,5 @@
 """The releases, and the plans that ``tests/support/record_release.py`` records from each one."""
 
-from __future__ import annotations
-
 OLD_NODE = "kube-ovn-control-plane2"
 THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 LOST = f"--initial-fault node-loss@{OLD_NODE} --initial-fault node-loss@{THIRD}"

@@ -1,7 +1,5 @@
 """Sample runbooks, and a helper that parses them into plans."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import ClusterView

@@ -1,7 +1,5 @@
 """Helpers that run whole plans in the simulator, interrupt them and compare their end states."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

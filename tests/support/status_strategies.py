@@ -1,7 +1,5 @@
 """Hypothesis strategies that generate any status that ``cluster/status`` can print."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from harness.cluster import MemberStatus, PeerConnection, PendingServer, ServerEntry

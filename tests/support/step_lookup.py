@@ -1,7 +1,5 @@
 """Helpers that find steps by title, so that tests do not depend on step numbers, which change with the plan."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import closing

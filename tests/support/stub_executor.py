@@ -4,19 +4,15 @@ It has no controllers, so it never creates, starts or replaces pods. Use ``simul
 schedules a function, and the ``before`` and ``after`` hooks run around every mutation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.cluster import ClusterView, Database, Node, NodeFiles, Pod, Report, RolloutStatus
 from harness.cluster.client_port_probes import PortProbe, PortState
 from harness.errors import WaitTimeout
 from harness.executor import Capability, Reply, Timing
 from tests.support.views import Cluster
-
-T = TypeVar("T")
 
 _NOT_MODELED = Reply(1, "not modeled by the stub")
 
@@ -232,7 +228,7 @@ class StubExecutor:
 
     # -- time ---------------------------------------------------------------------------------------------------
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         deadline = self.now() + timeout
         while True:
             result = condition()

@@ -3,8 +3,6 @@
 A command fails while a file with the name ``$TEAM_LOG.WORD`` exists.
 """
 
-from __future__ import annotations
-
 import dataclasses
 
 from harness import resumable

@@ -4,8 +4,6 @@ A built-in tool must print the same text and exit with the same code, or else de
 produce syntax that the lab does not implement. Run ``python -m tests.support.text_tools --first 1000 --count 2000``.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Create steps with arbitrary arguments, as a saved plan or a runbook can contain them."""
 
-from __future__ import annotations
-
 import inspect
 
 from harness.procedures.steps import Step, from_dict

@@ -1,7 +1,5 @@
 """Python procedures with defects that the checks before a run must find. Each is an edited guarded plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

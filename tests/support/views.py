@@ -4,8 +4,6 @@
 executor in ``stub_executor`` modifies the same description.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 

@@ -3,8 +3,6 @@
 ``record_release.py`` runs this script with the code and the test support of the release that it records.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Oversized files are refused with exit code 2, before they are read."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for when ``rehearse`` and ``gate`` use the compiled simulator. See test_compiled_build.py for real builds."""
 
-from __future__ import annotations
-
 import os
 import pkgutil
 import shutil

@@ -1,7 +1,5 @@
 """Tests for decoding users' files: each file is read exactly, or is rejected with its name, the place and the cause."""
 
-from __future__ import annotations
-
 import random
 import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE

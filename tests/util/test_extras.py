@@ -1,7 +1,5 @@
 """Tests that the command for installing a missing extra matches how ovnswap was installed."""
 
-from __future__ import annotations
-
 import json
 import sys
 from importlib.metadata import PackageNotFoundError

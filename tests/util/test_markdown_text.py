@@ -1,7 +1,5 @@
 """Users' text stays text in Markdown and in the log of a GitHub job."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

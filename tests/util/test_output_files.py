@@ -1,7 +1,5 @@
 """A failed write leaves no broken file, and a successful one changes only the content."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

@@ -1,7 +1,5 @@
 """A program's endless output fills neither the disk nor the memory."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

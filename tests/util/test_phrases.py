@@ -1,7 +1,5 @@
 """Tests for formatting counts and lists of names."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.util.phrases import count_noun, join_names

@@ -1,7 +1,5 @@
 """A quoted path reaches the shell unchanged."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

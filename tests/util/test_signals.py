@@ -1,7 +1,5 @@
 """Tests for stopping work after Ctrl-C, SIGTERM or a deadline."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests for converting saved terminal output back to the text that was displayed."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The guarded procedures, with a function ``edit`` that a bug of the benchmark replaces."""
 
-from __future__ import annotations
-
 import dataclasses
 
 from harness import ClusterView, Plan

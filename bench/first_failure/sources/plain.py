@@ -1,7 +1,5 @@
 """Procedures with a safe order of steps and no code for resuming, as authors write them at first."""
 
-from __future__ import annotations
-
 from harness import ClusterView, Plan
 from harness.cluster import DATABASES
 from harness.procedures import steps

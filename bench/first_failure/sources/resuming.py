@@ -1,7 +1,5 @@
 """A removal and an addition that have their own code for resuming. The benchmark breaks one part of it at a time."""
 
-from __future__ import annotations
-
 from harness import ClusterView, Plan
 from harness.cluster import DATABASES, health, rollout_order
 from harness.procedures import guarded, steps

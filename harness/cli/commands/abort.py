@@ -1,7 +1,5 @@
 """``ovnswap abort``: stop a run at a safe point, or roll it back."""
 
-from __future__ import annotations
-
 import click
 
 from harness.cli.commands.resume import cluster_run_options

@@ -1,7 +1,5 @@
 """``ovnswap apply``: run a plan, show its progress and verify the final state."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 

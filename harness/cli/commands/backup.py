@@ -1,7 +1,5 @@
 """``ovnswap backup``: save and verify a backup of both databases, and delete the oldest backups."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

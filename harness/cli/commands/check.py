@@ -1,7 +1,5 @@
 """``ovnswap check``: verify all preconditions of a change without starting it."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

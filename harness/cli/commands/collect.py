@@ -1,7 +1,5 @@
 """``ovnswap collect``: print a script that saves a cluster's state for use on a machine without kubectl access."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

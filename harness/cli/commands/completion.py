@@ -1,7 +1,5 @@
 """``ovnswap completion``: command and option completion for shells and for kubectl."""
 
-from __future__ import annotations
-
 import sys
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """``ovnswap convert``: create a restorable backup from a member's file, or from a backup that loads only in part."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """``ovnswap explain``: print the catalogue's entry for an ID, completed with the facts that the code defines."""
 
-from __future__ import annotations
-
 import difflib
 import inspect
 import re

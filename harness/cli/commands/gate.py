@@ -1,7 +1,5 @@
 """``ovnswap gate``: test runbooks and procedures, and pass or fail them before they are used on a cluster."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Sequence

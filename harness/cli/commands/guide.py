@@ -1,7 +1,5 @@
 """``ovnswap guide``: walk an operator through a procedure, one step at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -71,7 +69,7 @@ lazy from harness.report.wording import TOLERANCE, format_tolerance, short_subje
 lazy from harness.runner import Progress, Runner
 lazy from harness.runner.runner import procedure_option
 
-ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
+type ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
 
 
 @click.group(cls=PlanGroup, subcommand_metavar="VERB|PLAN.json [ARGS]...")

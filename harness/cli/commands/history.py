@@ -1,7 +1,5 @@
 """``ovnswap history``: list the recent runs on this machine or a cluster, and report on any past run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``ovnswap init``: create a project with a procedure, its scenarios and a CI workflow."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

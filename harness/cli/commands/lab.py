@@ -1,7 +1,5 @@
 """``ovnswap lab``: a simulated cluster with a Kubernetes API, for practice."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import shlex

@@ -1,7 +1,5 @@
 """``ovnswap lint``: report the problems in a runbook."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``ovnswap lock``: show which run holds a cluster's lock, or release the lock of a dead run."""
 
-from __future__ import annotations
-
 import click
 
 from harness.cli.help_text import SectionGroup

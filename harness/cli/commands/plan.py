@@ -1,7 +1,5 @@
 """``ovnswap plan``: show the steps and commands of a change, with their duration and impact."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from pathlib import Path

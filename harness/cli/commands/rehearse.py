@@ -1,7 +1,5 @@
 """``ovnswap rehearse``: test a procedure in a lab by injecting faults, by default one per run."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing

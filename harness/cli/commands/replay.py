@@ -1,7 +1,5 @@
 """``ovnswap replay``: run a failed case of a rehearsal or a gate again, always in the simulator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``ovnswap resume``: resume an interrupted run from any machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

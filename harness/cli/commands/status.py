@@ -1,7 +1,5 @@
 """``ovnswap status``: show both Raft clusters alongside their state in Kubernetes."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

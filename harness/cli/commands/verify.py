@@ -1,7 +1,5 @@
 """``ovnswap verify``: check that a cluster is in the state the last run intended, and that its backups are readable."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -3,8 +3,6 @@
 :mod:`.snapshot` reads that cluster, and :mod:`.new_cluster` creates the lab.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import select

@@ -3,8 +3,6 @@
 Every command accepts the same paths as cluster input, including a directory instead of a file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 With ``--base``, the baseline has the name and the settings that it had in the base commit.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator, Sequence

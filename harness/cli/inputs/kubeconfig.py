@@ -1,7 +1,5 @@
 """Connect to a real cluster through a kubeconfig."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Build the specification of a lab from the command-line options."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Create the lab for a command. A real cluster is copied into a lab by using the ``ovnswap collect`` script."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -3,8 +3,6 @@
 Runnable files include scripts, playbooks, Makefiles and Python programs.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

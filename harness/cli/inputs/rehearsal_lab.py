@@ -4,8 +4,6 @@ The lab of a saved plan gets the size of the cluster that the plan was created f
 releases of Kubernetes, Kube-OVN and OVS.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import click

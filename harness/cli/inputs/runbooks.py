@@ -1,7 +1,5 @@
 """Select the runbook procedure to rehearse, and a lab that matches it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

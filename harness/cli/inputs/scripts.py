@@ -1,7 +1,5 @@
 """Choose the script and the cluster for ``ovnswap rehearse --as-is``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Read the state of a command's cluster once, from files, through a kubeconfig or from a lab."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ These values become the values of the options that the user has not set, so they
 test several procedures, so ``options/gate.py`` resolves the file for each of them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

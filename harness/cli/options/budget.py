@@ -1,7 +1,5 @@
 """The options ``--depth``, which selects a fixed list of cases, and ``--time-budget``, which is only a timeout."""
 
-from __future__ import annotations
-
 import time
 
 import click

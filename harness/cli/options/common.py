@@ -1,7 +1,5 @@
 """Options that several subcommands share."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -19,7 +17,7 @@ lazy from harness.cli.help_text import KUBE_SECTION, LAB_SECTION, PASTED_OUTPUT_
 lazy from harness.cli.output import AS_YAML
 lazy from harness.procedures.plan import is_python_procedure
 
-Decorator = Callable[[Any], Any]
+type Decorator = Callable[[Any], Any]
 DEFAULT_SPEC = ClusterSpec()
 PATH = click.Path(path_type=Path)
 FILE = click.Path(path_type=Path, dir_okay=False)

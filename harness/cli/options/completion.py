@@ -1,7 +1,5 @@
 """Shell completion for node names, based on the cluster that the command line or environment selects."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

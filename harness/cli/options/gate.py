@@ -1,7 +1,5 @@
 """The options of ``ovnswap gate``, and the values that ovnswap.toml supplies for them."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from functools import cache

@@ -6,8 +6,6 @@ as ``remove``.
 Only this module, ``ovnswap gate`` and :mod:`harness.operations.changes` turn a name into code that can be imported.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The options shared by all commands that run a plan, and their parsed values."""
 
-from __future__ import annotations
-
 import click
 
 from harness.cli.help_text import ADVANCED_SECTION

@@ -1,7 +1,5 @@
 """The parsed values of the options in :mod:`.run`. They are separate, so that the help does not load the runner."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path

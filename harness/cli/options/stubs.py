@@ -1,7 +1,5 @@
 """The option ``--stub`` of ``lint``, ``gate`` and ``rehearse``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

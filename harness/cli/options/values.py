@@ -3,8 +3,6 @@
 :mod:`.common` declares the options for click.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from pathlib import Path

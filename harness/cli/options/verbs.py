@@ -4,8 +4,6 @@ Each verb requests a change or a recovery. Some commands accept a saved plan ins
 before or after the verb.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ Each record consists of the line ``OVSDB JSON LENGTH SHA1`` and LENGTH bytes of 
 A backup can be compressed with gzip or xz. The first bytes of a file determine its format.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

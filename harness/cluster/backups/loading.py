@@ -8,8 +8,6 @@ overwrote them. If the client retried such a transaction, OVSDB rejects the retr
 standalone file has no Raft indexes, so the overwritten transaction is inferred from that conflict.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil
@@ -28,7 +26,7 @@ from harness.errors import BadInput
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
 
-RowId = tuple[str, str]
+type RowId = tuple[str, str]
 """A table name and a row UUID."""
 
 LOAD_TIMEOUT = 600.0

@@ -1,7 +1,5 @@
 """The progress of a restore or recovery: its run record, and the identity of the cluster that it has bootstrapped."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 

@@ -9,8 +9,6 @@ Overwriting a switch's ports from that copy would drop the ports of new pods, an
 Sets and maps are therefore changed element by element.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,8 +18,8 @@ from typing import Any
 
 from harness.cluster.backups.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES, decompress, run_ovsdb_tool
 
-Row = dict[str, Any]
-Operation = dict[str, Any]
+type Row = dict[str, Any]
+type Operation = dict[str, Any]
 
 MAX_SWAP_COST = 2_000_000
 """The limit on the total size of the sets that a transaction's swaps change. A server copies the set for each swap."""

@@ -13,8 +13,6 @@ The restore scripts send a transaction to a server, or put a backup on a node. T
 An exec cannot signal the end of its input, so an argument gives the length.
 """
 
-from __future__ import annotations
-
 from harness.cluster.names import COPY_DIRECTORY
 
 CONVERSION_DIRECTORY = "ovnswap-convert"

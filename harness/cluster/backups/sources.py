@@ -1,7 +1,5 @@
 """Select the servers to back up a database from. A new backup must not come from a server with outdated data."""
 
-from __future__ import annotations
-
 from harness.cluster import ClusterView, Database, MemberStatus, health
 from harness.cluster.addresses import host_of
 from harness.errors import OvnswapError, Refused

@@ -1,7 +1,5 @@
 """The interface through which a command step starts its program, and the labs' implementation, which only records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol

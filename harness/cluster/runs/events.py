@@ -1,7 +1,5 @@
 """The entries in a run's event log and in the explanation of a failure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

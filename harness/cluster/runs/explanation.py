@@ -1,7 +1,5 @@
 """The explanation of a failed run, which pytest, the gate, rehearsals and the HTML reports all show."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any

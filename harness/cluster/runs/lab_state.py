@@ -1,7 +1,5 @@
 """The state that only a lab can report: the servers that a procedure cannot query, and the reasons why pods stopped."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import NamedTuple

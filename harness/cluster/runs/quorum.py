@@ -1,7 +1,5 @@
 """The quorum of each database over time, recorded at the moments when it changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
@@ -34,7 +32,7 @@ class QuorumSample(NamedTuple):
         return self._replace(running=self.running.union(host for host in self.members if host in hosts))
 
 
-QuorumReader = Callable[[], Sequence[QuorumSample]]
+type QuorumReader = Callable[[], Sequence[QuorumSample]]
 """A function that returns the samples since its previous call. The first call starts with the current state."""
 
 

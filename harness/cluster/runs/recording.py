@@ -3,8 +3,6 @@
 Times are seconds on the executor's clock. Only changes are stored, so idle periods take no space.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum

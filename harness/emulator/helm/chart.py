@@ -3,8 +3,6 @@
 The values come from the templates of Kube-OVN's two charts in v1.12 to v1.17.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

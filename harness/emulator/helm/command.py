@@ -9,8 +9,6 @@ its own, and then fails with a conflict. The lab knows neither who installed the
 ``pkg/kube/client.go`` in Helm 4.2.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections import deque

@@ -3,8 +3,6 @@
 ``tests/emulator/test_real_helm_upgrades.py`` compares this table with the help of both programs.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Derive the effect of a ``helm upgrade`` of Kube-OVN on ovn-central from the command's values."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -42,9 +40,9 @@ from harness.shell.errors import KnownHarm
 
 _MEMBER_ASSIGNMENT = re.compile(rf"\b({CHART_V1.members}|{CHART_V2.members})=(?:\{{[^}}]*\}}|(?:\\.|[^,])*)")
 _IMAGE_PARTS = ("tag", "registry", "repository")
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 
-_Settings = dict[tuple[str, ...], object]
+type _Settings = dict[tuple[str, ...], object]
 """Values that are not maps, by their path."""
 
 
@@ -267,7 +265,9 @@ class ChartUpgrade:
 
     def _list_changed_settings(self, keys: ChartKeys, view: ClusterView) -> Iterator[tuple[str, object]]:
         """Yield the name and value of each setting of ovn-central that differs from the chart's default."""
-        defaults, settings, values = _Settings(), _Settings(), self._merged_values
+        defaults: _Settings = {}
+        settings: _Settings = {}
+        values = self._merged_values
         for name, default in keys.defaults.items():
             path = tuple(name.split("."))
             defaults |= _flatten(default, path)

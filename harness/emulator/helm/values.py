@@ -6,8 +6,6 @@ PyYAML parses the syntax of a values file, but its types differ from Helm's. For
 Helm defines the ``key=value`` syntax of ``--set`` and its variants in pkg/strvals.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator
@@ -23,7 +21,7 @@ from harness.util.decoding import UndecodableFile, decode_utf8
 SHOWN_VALUES_VARIABLE = "OVNSWAP_SHOWN_VALUES"
 """The shell variable that passes the values in a runbook's YAML blocks to its Helm command, as JSON."""
 
-FileReader = Callable[[str], bytes | None]
+type FileReader = Callable[[str], bytes | None]
 """Returns the content of a file, or None if it is not available. The name ``-`` stands for standard input."""
 
 _MAX_VALUES, _MAX_DEPTH = 100_000, 50
@@ -47,7 +45,7 @@ _MAX_LIST_INDEXES = 30
 _ASSIGNMENT_KEYWORDS = {"true": True, "false": False, "null": None, "0": 0}
 _COMMA_ADVICE = "write a backslash before each comma in a value, in quotes: 'MASTER_NODES=A\\,B'"
 
-_Path = list[str | int]
+type _Path = list[str | int]
 """The map keys and list indexes that lead to a value."""
 
 

@@ -3,8 +3,6 @@
 Its event log becomes the Event objects that controllers and kubelets would create.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

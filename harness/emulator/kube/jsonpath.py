@@ -1,7 +1,5 @@
 """The subset of kubectl's JSONPath that users and ovnswap need: ``{.items[*].a.b}``, filters, ranges and literals."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import lru_cache, partial

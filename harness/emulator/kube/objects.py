@@ -1,7 +1,5 @@
 """The client view of the API server's objects, including wall-clock timestamps and objects derived on demand."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from functools import partial

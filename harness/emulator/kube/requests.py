@@ -1,7 +1,5 @@
 """Handle read, write and watch requests for API objects, in the response format that the client requests."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

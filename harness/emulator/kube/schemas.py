@@ -8,8 +8,6 @@ download the servers with ``ci/kubernetes.sh all`` and run ``python -m tests.sup
 ``rules.toml`` and ``validation.py`` add the defaults and checks that the OpenAPI documents omit.
 """
 
-from __future__ import annotations
-
 import json
 import operator
 import re
@@ -28,11 +26,11 @@ from fake_kube.store import FINALIZERS_BY_DELETION_POLICY
 from harness.emulator.kube import validation
 from harness.util import quantities
 
-Release = tuple[int, int]
+type Release = tuple[int, int]
 
 NEWEST_RELEASE = (1, 34)
 OBJECT_META_TYPE = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 _JSON_TYPE_NAMES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
 _GO_TYPE_NAMES = {"boolean": "bool", "integer": "number"}
 """The type names that Go's JSON decoder uses in error messages."""

@@ -1,7 +1,5 @@
 """Allocate cluster IPs and node ports for Services, and compute their endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_network
 

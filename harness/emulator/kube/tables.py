@@ -4,8 +4,6 @@ The API server computes the cells, and kubectl only aligns them. The columns fol
 kubernetes/kubernetes, and ages follow util/duration in apimachinery.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from itertools import product

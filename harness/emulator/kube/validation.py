@@ -6,8 +6,6 @@ Each function in :data:`VALIDATORS_BY_TYPE` receives an object, which it may mod
 creation). It yields errors in the form ``FIELD: message``.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import math

@@ -1,7 +1,5 @@
 """Provide the nodes and the clock of a lab for each supported backend."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Run commands in the lab's containers and on its nodes."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable, Mapping
 
@@ -27,7 +25,7 @@ _LOG_DIRECTORY = "/var/log/ovn"
 _NODE_LOGS, _CENTRAL_LOGS = ("ovn-controller.log",), ("ovsdb-server-nb.log", "ovsdb-server-sb.log")
 
 
-CallSite = tuple[str, tuple[int, ...], tuple[str, ...]]
+type CallSite = tuple[str, tuple[int, ...], tuple[str, ...]]
 """A script command with the line numbers and files of its call stack, innermost first."""
 
 

@@ -3,8 +3,6 @@
 ``ovsdb-tool show-log`` is emulated without ``-m``, so it lists a file's records but not its rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Emulate ``helm upgrade`` of the Kube-OVN chart on a lab node, on behalf of the script ``programs/helm``."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator, Mapping, Sequence

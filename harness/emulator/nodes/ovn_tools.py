@@ -1,7 +1,5 @@
 """Emulate the OVN and OVS tools in Kube-OVN's pods on top of the simulated servers."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

@@ -3,8 +3,6 @@
 The programs ``reboot``, ``poweroff``, ``halt``, ``shutdown`` and ``init`` behave like those of systemd.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Sequence, Set

@@ -1,7 +1,5 @@
 """Nodes with real database servers, on which the real OVN tools access the servers and their files."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

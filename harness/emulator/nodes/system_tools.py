@@ -4,8 +4,6 @@
 on the correct node.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

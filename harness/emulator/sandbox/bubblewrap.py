@@ -5,8 +5,6 @@ network. The host's installed programs are mounted read-only, and all writable d
 home directory, environment and network are not accessible. If no sandbox can be created, the script does not run.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import re

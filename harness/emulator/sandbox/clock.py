@@ -1,7 +1,5 @@
 """The clock for a sandboxed script. Simulated time advances only while the script waits or sends requests."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import math

@@ -4,8 +4,6 @@ A literal path is rewritten in the script's text. That is not possible for a pat
 Kubespray's ``{{ bin_dir }}/kubectl``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path

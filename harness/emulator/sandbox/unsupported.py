@@ -1,7 +1,5 @@
 """Detect commands that the lab does not support, and assess whether they affect the result of a script's run."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The lab's API server, which listens on 127.0.0.1 in a separate thread, with its own port, certificate and token."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json
@@ -17,7 +15,7 @@ from dataclasses import replace
 from email.utils import formatdate
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import trustme
 from aiohttp import web
@@ -55,8 +53,6 @@ from harness.errors import OvnswapError
 from harness.shell.cmdline.normalize import strip_wrappers
 from harness.shell.errors import MissingProgram, Unknown, UnsupportedRequest
 from harness.shell.interpreter import ProgramCall
-
-T = TypeVar("T")
 
 KUBECONFIG_NAME = "ovnswap-lab"
 """The name of the cluster and of its only user in the kubeconfig."""
@@ -162,7 +158,7 @@ class ApiServer(ChangeLog):
             self._loop.call_soon_threadsafe(self._stopping.set)
             self._thread.join()
 
-    def call_between_requests(self, action: Callable[[], T]) -> T:
+    def call_between_requests[T](self, action: Callable[[], T]) -> T:
         """Advance the cluster to the current time, call ``action`` between two requests, and return its result."""
 
         async def call() -> T:

@@ -4,8 +4,6 @@ Clients use the OpenAPI documents to validate and merge the objects that they ap
 to list fields.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 

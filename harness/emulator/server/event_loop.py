@@ -3,15 +3,13 @@
 This gives the API server a consistent view of the simulated objects, although other threads change them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import selectors
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 
-LockFactory = Callable[[], AbstractContextManager[object]]
+type LockFactory = Callable[[], AbstractContextManager[object]]
 
 
 class _Selector(selectors.DefaultSelector):

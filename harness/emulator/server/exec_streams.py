@@ -5,8 +5,6 @@ protocols). With SPDY (draft 3), each channel has its own stream, and :class:`Sp
 interface that :class:`ExecChannels` expects. See tools/remotecommand in client-go for both.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

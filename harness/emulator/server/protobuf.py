@@ -1,7 +1,5 @@
 """Decode the protobuf request bodies that Go clients send for built-in kinds."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator
@@ -12,7 +10,7 @@ from typing import Any
 
 from fake_kube.objects import Object
 
-FieldsByNumber = dict[int, tuple[str, str]]
+type FieldsByNumber = dict[int, tuple[str, str]]
 
 PROTOBUF_MAGIC = b"k8s\0"
 """The prefix of a protobuf body. A runtime.Unknown follows (k8s.io/apimachinery, pkg/runtime/generated.proto)."""

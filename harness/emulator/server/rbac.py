@@ -4,8 +4,6 @@ The behavior follows "Using RBAC Authorization" in the Kubernetes documentation.
 1.34.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Sequence

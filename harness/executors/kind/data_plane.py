@@ -4,8 +4,6 @@ This module measures how a change of ovn-central affects applications. It also c
 and that its node reaches it. The pods are started with the cluster's own kubectl.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

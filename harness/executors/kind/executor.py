@@ -4,8 +4,6 @@
 is deleted by the ``ovn_kind_cluster`` fixture, or by ``ci/lab.sh down``.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re
@@ -16,7 +14,7 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.cluster import Database, Report, kube_objects
 from harness.cluster.addresses import split_list
@@ -41,8 +39,6 @@ from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import read_all_markers
-
-T = TypeVar("T")
 
 REQUEST_TIMEOUT = 2.0
 """The timeout for a network request to a server, in seconds."""
@@ -193,7 +189,7 @@ class KindExecutor(KubernetesExecutor):
                 self.view()
         super().sleep(max(0.0, until - self.now()))
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         def check_condition() -> T | None:
             self._clock.check()
             return condition()

@@ -3,8 +3,6 @@
 Machine faults use Docker, network faults use nft, and all other faults run commands on the nodes or in the pods.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The test client connects to the nodes' IP addresses, so Docker must run in this machine's network namespace.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import os

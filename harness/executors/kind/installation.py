@@ -3,8 +3,6 @@
 The offline image is ovnswap's own substitute for Kube-OVN, which ``ci/lab.sh`` builds locally.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import shutil

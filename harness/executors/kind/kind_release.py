@@ -6,8 +6,6 @@ kind's default node image must be new enough for Kube-OVN's chart. Helm rejects 
 after the cluster has been created.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

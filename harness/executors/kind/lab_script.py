@@ -1,7 +1,5 @@
 """Run ``ci/lab.sh``, which creates the kind cluster and installs ovn-central. ``LAB_*`` variables configure it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

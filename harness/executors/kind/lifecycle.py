@@ -1,7 +1,5 @@
 """Create and delete the kind cluster for a pytest session or for ``ovnswap rehearse``."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil
@@ -28,7 +26,7 @@ REDUNDANT_CONTROL_PLANES = 3
 NODE_STOPPING_FAULTS = frozenset({FaultKind.NODE_DOWN, FaultKind.PAUSE})
 """The faults that stop every process of a kind node, including its API server and etcd."""
 
-Reporter = Callable[[str], None]
+type Reporter = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)

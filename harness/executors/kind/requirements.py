@@ -1,7 +1,5 @@
 """Checks that this machine has everything that the kind backend needs. Imports none of those dependencies."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import shutil

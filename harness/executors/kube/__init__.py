@@ -17,8 +17,6 @@ Start with ``executor.py``, which combines the other modules. These details matt
 :mod:`harness.runner` describes the test write that measures write stalls.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

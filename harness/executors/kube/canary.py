@@ -4,8 +4,6 @@ Kube-OVN's CNI plugin succeeds only after kube-ovn-controller has written the po
 sb, and ovn-controller has bound it. The kubelet reports the pod's address after that.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Build the kubeconfig with which kubectl and helm reach the run's cluster in a command step."""
 
-from __future__ import annotations
-
 import json
 import os
 from typing import TYPE_CHECKING, Any

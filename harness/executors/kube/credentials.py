@@ -5,8 +5,6 @@ arguments, environment and standard output can contain credentials, so no error 
 directly to the terminal, as with kubectl, because plugins print login instructions there.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Verify a cluster's identity, and discover the namespace and Deployment of its Kube-OVN installation."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from harness.cluster import CENTRAL

@@ -4,8 +4,6 @@
 procedures do not support. See :mod:`harness.executors.kube` for an overview of the modules.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Reading returns a file's Raft metadata, and tells damaged files from those that 
 servers are verified with ``ovsdb-tool check-cluster``.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Sequence

@@ -6,8 +6,6 @@ The loader of the Python package ``kubernetes`` is not used. It ignores imperson
 Errors name fields and files but never quote values, because any value can be a credential.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

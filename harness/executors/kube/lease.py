@@ -12,8 +12,6 @@ the node after that command has exited, and may be on that node itself. The Leas
 It is free again once every reserved node reports a new boot ID, when it expires, or when it is released.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -6,8 +6,6 @@ from the cache. A DaemonSet rollout is tracked through the DaemonSet's status. N
 cached data.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The directory is listed through any running pod that mounts it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from http import HTTPStatus
 

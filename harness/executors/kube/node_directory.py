@@ -3,8 +3,6 @@
 The Kube-OVN documentation deletes the files with ``rm -rf``. This module renames them, so that they can be restored.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -6,8 +6,6 @@ Other commands probe the client ports, and set the sb addresses of the running o
 concurrently.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

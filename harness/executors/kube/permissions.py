@@ -4,8 +4,6 @@
 Kubernetes release, exec over a WebSocket requires either ``get`` or ``create`` on pods/exec, so both are required.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass

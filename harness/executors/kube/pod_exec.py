@@ -10,8 +10,6 @@ kernel may kill the servers in it. The ratio depends on the rows, so the fragmen
 on an estimate.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import threading

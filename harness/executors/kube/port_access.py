@@ -1,7 +1,5 @@
 """The requests with which the ``kube`` executor reads and changes the ports in nb."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster.nb_ports import OwnerResource

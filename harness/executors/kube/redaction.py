@@ -4,8 +4,6 @@ ovnswap never formats a credential itself. This module covers text from other so
 header or a gateway that echoes the request.
 """
 
-from __future__ import annotations
-
 import threading
 
 MIN_LENGTH = 8

@@ -4,8 +4,6 @@ Importing that package's generated API classes takes longer than everything else
 and validate a model for every Kubernetes type. ovnswap uses only plain JSON, so it needs only the generic ApiClient.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import quote

@@ -9,8 +9,6 @@ The poll waits in rounds. In each round, the servers that have already responded
 The changes of quorum are derived from these polls, and the periods that were not observed are marked.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

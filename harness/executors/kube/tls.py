@@ -1,7 +1,5 @@
 """Build the TLS settings for an API server, with the same certificate checks as kubectl."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

@@ -5,8 +5,6 @@ Both use the same credential, impersonation headers, proxy and TLS settings, so 
 The proxy is selected with kubectl's rules (Go, ``golang.org/x/net/http/httpproxy``).
 """
 
-from __future__ import annotations
-
 import base64
 import importlib.util
 import json

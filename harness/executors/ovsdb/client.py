@@ -5,8 +5,6 @@ inserts one row at a time and requires the leader. Readers accept any server tha
 (``ovsdb_idl_set_leader_only(..., false)`` in OVN's controller/ovn-controller.c).
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A scaled real-time clock for fake_kube that runs callbacks sequentially on one thread, in order of due time."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import queue
@@ -11,7 +9,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 
 
 @dataclass(order=True)
@@ -105,8 +102,7 @@ class RealClock:
             return None
 
 
-T = TypeVar("T")
-Job = Callable[[], None]
+type Job = Callable[[], None]
 
 
 class Workers:
@@ -122,7 +118,7 @@ class Workers:
     def run(self, job: Job) -> None:
         self._jobs.put(job)
 
-    def run_all(self, questions: Sequence[Callable[[], T]]) -> list[T]:
+    def run_all[T](self, questions: Sequence[Callable[[], T]]) -> list[T]:
         """Call the functions ``questions`` concurrently, and return their results in order.
 
         If any of them fail, raise the exception of the first one in the list that failed.

@@ -1,7 +1,5 @@
 """The nodes, containers and network of a lab that runs real servers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Read a database file and rewrite its IDs without a server, using the parser in :mod:`fake_raft.file`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -7,8 +7,6 @@
 - Lost writes: on power failure, the files revert to their contents at the start of the fault.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import shutil
@@ -33,7 +31,7 @@ ATTACH_TIMEOUT = 10.0
 
 FILE_TOO_LARGE_MESSAGE = "write failed (File too large)"
 
-RunningServer = tuple[Database, int]
+type RunningServer = tuple[Database, int]
 """The database and process ID of a running ovsdb-server."""
 
 

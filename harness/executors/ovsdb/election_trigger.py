@@ -5,8 +5,6 @@ advance. On the selected nodes, it passes votes but drops every ``append_request
 leader. TCP retransmits the dropped packets, so they are delayed rather than lost.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

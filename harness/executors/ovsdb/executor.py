@@ -1,7 +1,5 @@
 """The ``ovsdb`` executor, which runs real ovsdb-server and ovn-northd processes as fake_kube pods in scaled time."""
 
-from __future__ import annotations
-
 import atexit
 import functools
 import json
@@ -15,7 +13,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
@@ -69,8 +66,6 @@ def describe_fault_requirement(kind: FaultKind) -> str:
     """Return the action that the user must take to enable the fault ``kind``."""
     return "apt-get install strace" if kind is FaultKind.SLOW_DISK else f"run as root to inject {kind.value}"
 
-
-T = TypeVar("T")
 
 POLL_INTERVAL = 0.5
 """The poll interval while waiting for a condition, in seconds on the scaled clock."""
@@ -220,7 +215,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def guard(self) -> AbstractContextManager[object]:
         return self._clock.lock
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         self._clock.check()
         return super().wait(condition, timeout, reason)
 

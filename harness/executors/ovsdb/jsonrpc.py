@@ -4,8 +4,6 @@ The control sockets of OVS daemons use the same protocol, so this client can rep
 process for each query.
 """
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import json

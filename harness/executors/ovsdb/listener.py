@@ -4,8 +4,6 @@ Kube-OVN patches that default in its build of OVS. A stock ovsdb-server can read
 so the server gets a second database that describes its listener. Kube-OVN's servers also have such a database.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One node: its directories and the processes that run on it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

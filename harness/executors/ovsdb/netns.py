@@ -9,8 +9,6 @@ packet to this process and waits for a verdict. The protocol is that of libnetfi
 connection stay in order.
 """
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import itertools
@@ -47,7 +45,7 @@ _BIND, _COPY_PACKET, _ACCEPT = 1, 2, 1
 _PACKET_HEADER_BYTES = 60 + 20
 """The number of bytes to read from each packet, enough for the longest IP header and the TCP ports."""
 
-DelayFunction = Callable[[tuple[int, int]], float]
+type DelayFunction = Callable[[tuple[int, int]], float]
 """A function that returns the delay for packets between two TCP ports, in real seconds."""
 
 _DELAY_RULE = f"-A INPUT {_RAFT_PORTS_MATCH} -j NFQUEUE --queue-num {NFQUEUE_NUMBER} --queue-bypass"

@@ -1,7 +1,5 @@
 """The base class for the nodes' network, and its loopback implementation."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

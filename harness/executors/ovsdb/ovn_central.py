@@ -1,7 +1,5 @@
 """An ovn-central container that executes the start script's requests with real tools and servers on one node."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

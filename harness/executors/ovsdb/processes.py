@@ -5,8 +5,6 @@ thread that started it, and the child inherits that thread's network namespace. 
 die when this process does, even if it is killed.
 """
 
-from __future__ import annotations
-
 import os
 import queue
 import subprocess

@@ -5,8 +5,6 @@ Each file is kept open, so that a server's writes to a deleted or replaced file 
 The quorum is recorded whenever a server stops, and whenever the statuses are read.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Check that this machine has the programs that the ovsdb backend requires."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

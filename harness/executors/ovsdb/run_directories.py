@@ -5,8 +5,6 @@ owner has exited, and kills the processes whose ``OVNSWAP_RUN`` variable still n
 marked as kept, or that belong to another user or PID namespace.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

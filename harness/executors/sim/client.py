@@ -1,7 +1,5 @@
 """A simulated client that inserts numbered rows into nb one at a time, and polls sb for northd's copies of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """All machines of a simulated cluster, their containers, and the links between them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
 from typing import Any

@@ -4,8 +4,6 @@ A member whose file is not provided gets a copy of another member's log, with it
 resembles a follower that has acknowledged every entry. SSL addresses are converted to TCP, which the lab's servers use.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

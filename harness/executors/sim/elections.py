@@ -5,8 +5,6 @@ old leader's file then contains both inserts. Raft ignores the first one, but ``
 not (:mod:`fake_raft.file_standalone`).
 """
 
-from __future__ import annotations
-
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.executor import LabExecutor

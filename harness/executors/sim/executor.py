@@ -1,7 +1,5 @@
 """The ``sim`` executor, which runs fake_raft and fake_kube in virtual time. The same schedule gives the same run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A simulated machine, with its database directory and the servers that run on it."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Generate human-readable descriptions of the messages between simulated servers, omitting empty heartbeats."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from fake_raft import VirtualClock, messages

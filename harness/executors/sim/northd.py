@@ -13,8 +13,6 @@ If the lab has a size, each new ovn-northd downloads both databases from their l
 After a reconnection, it only fetches the recent changes, but the active instance computes sb again.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -45,7 +43,7 @@ POLL_INTERVAL = 0.5
 RESEND_TIMEOUT = 5.0
 """The time after which a row that sb has not confirmed is sent again, in seconds. This is northd's probe interval."""
 
-Leaders = tuple[tuple[SimulatedMachine, Process], tuple[SimulatedMachine, Process]]
+type Leaders = tuple[tuple[SimulatedMachine, Process], tuple[SimulatedMachine, Process]]
 
 
 @dataclass(slots=True)

@@ -3,8 +3,6 @@
 The requests to other servers are simulated with their durations and timeouts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """Convert fake_raft's records of disk writes to the harness's Raft events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ A simulated database is a list of names to which clients can only append. A rest
 describes its changes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 

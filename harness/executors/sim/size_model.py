@@ -1,7 +1,5 @@
 """Keep simulated servers busy for as long as real servers would be with databases of a given size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 

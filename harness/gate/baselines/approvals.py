@@ -5,8 +5,6 @@ procedure, so the line does not approve any later edit. It never applies to a li
 without a baseline. Nor does it apply to a lost write.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

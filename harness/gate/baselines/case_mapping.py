@@ -1,7 +1,5 @@
 """Move a case to the cluster that its base states, and a fault to the same position in the base."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from difflib import SequenceMatcher

@@ -7,8 +7,6 @@ The runs cannot be trusted to reveal a lost safeguard, because the lab is faster
 A safeguard belongs to the changes around it. The script must have it, or a replacement, between the same changes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ Two versions rarely have the same timing, so their durations may differ within a
 because a failure of the base would otherwise hide every new bug in that case.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -36,7 +34,7 @@ MAX_DURATION_FACTOR = 1.25
 _SUCCESSFUL_ENDS = ("done", "0")
 """The outcome of a plan that finished, and the exit code of a script that did."""
 
-_Duration = tuple[str, Callable[[RunSummary], float], float]
+type _Duration = tuple[str, Callable[[RunSummary], float], float]
 """The name of a duration, the function that measures it in a run, and its fixed margin in seconds."""
 
 

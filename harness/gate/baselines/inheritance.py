@@ -6,8 +6,6 @@ inherited if the base fails the same case about as badly.
 A gap is inherited if the base has it too, and the untested code is unchanged.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -33,8 +31,8 @@ from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.formats.source_file import is_program
 
-_Run = tuple[str, ClusterVariant, RunSummary]
-RunBase = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tuple[Case, RunSummary]]]
+type _Run = tuple[str, ClusterVariant, RunSummary]
+type RunBase = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tuple[Case, RunSummary]]]
 """A function that runs the base on a procedure's cases, like :class:`harness.gate.baselines.runner.BaseRunner`."""
 
 _LOST_WRITE_PROPERTIES = frozenset(invariant.id for invariant in CATALOGUE if invariant.reports_lost_writes)

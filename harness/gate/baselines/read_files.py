@@ -1,7 +1,5 @@
 """List the files that a procedure reads, such as libraries, settings and imported modules."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import os

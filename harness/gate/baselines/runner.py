@@ -4,8 +4,6 @@
 procedure, and the step numbers of the faults. Any other field of a case therefore reaches the base unchanged.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
@@ -26,7 +24,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
 from harness.util.signals import Halted, allow_interruption
 
-Placements = list[tuple[PlannedFault, ...]]
+type Placements = list[tuple[PlannedFault, ...]]
 """The positions in the base that the faults of one case can have."""
 
 

@@ -1,7 +1,5 @@
 """Run a base that is a runbook or a program, and compare its commands with those of the procedure under test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
@@ -30,7 +28,7 @@ from harness.rehearsal.worker_pool import campaign
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.lint.rules import NOT_REACHED
 
-RunLookup = Callable[[Case], ScriptRun]
+type RunLookup = Callable[[Case], ScriptRun]
 """A function that returns the run of the script under test for a fault-free case."""
 
 

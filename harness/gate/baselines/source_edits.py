@@ -1,7 +1,5 @@
 """Find the lines in which the files of a procedure differ from those of its baseline."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

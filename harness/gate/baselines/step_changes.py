@@ -10,8 +10,6 @@ which may not be true of a baseline. The guarded plan for the same operation the
   baseline's steps with steps of the reference.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The lab cannot tell whether a stub takes a backup or only logs, so every dropped
 the arguments of the calls do not count, because they change with every reworded message.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

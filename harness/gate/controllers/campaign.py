@@ -1,7 +1,5 @@
 """Run ``ovnswap gate --controller``, which evaluates a controller that changes the membership automatically."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -70,7 +68,7 @@ finalizers are never removed, so the cause is a request that was never sent. The
 which always leaves the finalizers in place. It would therefore wrongly blame the request that added them.
 """
 
-RequestKey = tuple[str, int]
+type RequestKey = tuple[str, int]
 """A request's identity across runs: its text without pod names, and the number of identical earlier requests."""
 
 

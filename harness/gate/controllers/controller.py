@@ -3,8 +3,6 @@
 The manifests provide the objects to apply, and the ServiceAccount, variables and files of the controller's pod.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import shlex
@@ -166,7 +164,7 @@ def derive_controller_pod(objects: Sequence[Object], program: str, namespace: st
     return ControllerPod(meta["namespace"], account if bound else "", variables, files, workload=meta["name"])
 
 
-ConfigData = Mapping[tuple[str, str], Mapping[str, bytes]]
+type ConfigData = Mapping[tuple[str, str], Mapping[str, bytes]]
 """The contents of Secrets and ConfigMaps, by kind and name."""
 
 

@@ -1,7 +1,5 @@
 """Run a membership controller in a sandbox, against a lab in which machines are added, removed and fail."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

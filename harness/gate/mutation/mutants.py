@@ -10,8 +10,6 @@ them:
 - The Kube-OVN release does not restart ovs-ovn pods automatically.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace

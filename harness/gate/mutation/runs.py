@@ -7,8 +7,6 @@ It is also killed if a step acts while its precondition is false, or is reported
 The gate does not make this comparison. It is used to confirm equivalent mutants, and to test the code of the steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cache
@@ -74,9 +72,9 @@ MAX_STALL_GROWTH = 18.0
 The value equals the longest election (ovsdb/raft.c).
 """
 
-MutantClusters = tuple[MutantCluster, ...]
+type MutantClusters = tuple[MutantCluster, ...]
 """The clusters on which a mutant is tested, with the default cluster first."""
-ClusterCase = tuple[MutantCluster, Case]
+type ClusterCase = tuple[MutantCluster, Case]
 """A cluster and a test case for it. The mutation is not yet applied to the case."""
 
 

@@ -9,8 +9,6 @@ are left out of the score.
 detects bugs in the code of a step. The gate does not make that comparison, so its results are not a score of the gate.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -56,7 +54,7 @@ from harness.rehearsal.worker_pool import StopPredicate
 from harness.runbooks import lint
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
 
-Reasons = Counter[tuple[str, str]]
+type Reasons = Counter[tuple[str, str]]
 """The reasons for a failed verdict. Each is a pair of ``LINT`` and a rule ID, or of ``RUN`` and a kind of failure."""
 
 
@@ -205,7 +203,7 @@ def _count_errors(plan: Plan, view: ClusterView) -> Counter[str]:
     return Counter(finding.rule for finding in findings if finding.level == lint.ERROR)
 
 
-MutantProgressCallback = Callable[[tuple[MutantResult, ...], int], None]
+type MutantProgressCallback = Callable[[tuple[MutantResult, ...], int], None]
 """A progress callback, called after each result with the results so far and the total number of mutants."""
 
 

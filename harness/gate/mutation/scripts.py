@@ -1,7 +1,5 @@
 """Mutate the source of a program (``ovnswap gate PROGRAM --mutants``), and run the gate on each mutant."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Format the result of a directory as one report, which adds the errors and the overall verdict to each format."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 

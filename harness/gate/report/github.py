@@ -4,8 +4,6 @@ The escaping rules and the size limit come from GitHub's "Workflow commands for 
 step summary that exceeds 1 MiB.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Serialize the gate's results for ``-o json``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,10 +1,7 @@
 """Format the gate's results as JUnit XML, with one suite per subject and test cases for lint and each stage."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
-from types import MappingProxyType
 from xml.etree import ElementTree
 
 from harness.errors import OvnswapError
@@ -27,9 +24,9 @@ _ILLEGAL_XML_CHARACTERS = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
 
 def format_junit(
     results: Sequence[GateResult],
-    programs: Mapping[str, str] = MappingProxyType({}),
+    programs: Mapping[str, str] = frozendict(),
     *,
-    errors: Mapping[str, OvnswapError] = MappingProxyType({}),
+    errors: Mapping[str, OvnswapError] = frozendict(),
 ) -> str:
     """Return the JUnit XML report. ``programs`` maps each program that ran to its failure text, or "" if it passed.
 

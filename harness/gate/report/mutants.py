@@ -1,7 +1,5 @@
 """The results of ``gate --mutants`` as text and as data."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The gate's HTML report: findings, stages, and timelines of each failure and of its replay on real servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from harness.gate.exposure import format_exposures

@@ -1,7 +1,5 @@
 """Report the single run of a script with ``ovnswap rehearse --as-is``, which a replay command starts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Format the gate's results as human-readable text."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Sequence

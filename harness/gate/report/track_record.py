@@ -1,7 +1,5 @@
 """Generate scenarios/corpus/README.md, which shows how each procedure behaves in each known failure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from importlib import resources

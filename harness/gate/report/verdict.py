@@ -4,8 +4,6 @@ The remarks include the failures and gaps that a pull request has inherited or a
 verdict depends on the values that Helm has stored, which the gate cannot read.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from textwrap import shorten

@@ -3,8 +3,6 @@
 The modules have the properties P1 to P15, by subject. Start with ``quorum.py``.
 """
 
-from __future__ import annotations
-
 from harness.invariants.base import Invariant
 from harness.invariants.procedure.attempts import NotVacuous, Resumable
 from harness.invariants.procedure.deletions import FilesAfterRemoval, LastCopy, NodeAfterRemoval

@@ -1,7 +1,5 @@
 """The properties of a command's attempts: a rerun is safe, and a success has changed something."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, health

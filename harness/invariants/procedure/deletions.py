@@ -1,7 +1,5 @@
 """The properties that limit when a procedure may delete database files and nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, health

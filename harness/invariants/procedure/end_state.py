@@ -1,7 +1,5 @@
 """The properties of the members and workloads that a procedure leaves behind."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from harness.cluster import CENTRAL, DATABASES

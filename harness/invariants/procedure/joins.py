@@ -1,7 +1,5 @@
 """The properties of a member that joins the cluster."""
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.problems import Symptom

@@ -1,7 +1,5 @@
 """The properties of kicks: their preconditions, their confirmation and their order."""
 
-from __future__ import annotations
-
 from harness.cluster import ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
 from harness.cluster.health import is_foreign, majority

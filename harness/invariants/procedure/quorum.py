@@ -9,8 +9,6 @@ A former leader that the leader checker stops counts as stopped by the procedure
 transfer is needed if a pod or a client does not list the leader, because writes can otherwise stall for good.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 

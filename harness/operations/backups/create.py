@@ -1,7 +1,5 @@
 """Back up nb and sb without changing the cluster or taking its lock, and delete the oldest backups."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The search of a directory accounts for every entry that is not a backup. It also
 ``verify --backup`` does not skip an archived backup.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Check a restore against the running cluster: an unfinished change of the members, and the difference of the rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

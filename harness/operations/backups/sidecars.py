@@ -4,8 +4,6 @@ A failed job can leave an empty file, zeros or an error message under any name. 
 therefore a destroyed backup, unless its name or its content shows that it has another purpose.
 """
 
-from __future__ import annotations
-
 import re
 
 _COMPRESSION_SUFFIXES = re.compile(r"(?:\.(?:gz|xz|zst|bz2|lz4))+$")

@@ -5,8 +5,6 @@ deleted in a staging directory, and moved by an atomic rename. A directory with 
 Backups are ordered by NUMBER, because clocks can go backwards.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

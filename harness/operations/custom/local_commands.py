@@ -3,8 +3,6 @@
 No other module executes them, so nothing runs without :func:`allow_commands`.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -3,8 +3,6 @@
 A run is done only when its last step has run. The cleanup commands run when the change is aborted or rolled back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol

@@ -5,8 +5,6 @@ The simulation runs on a copy of the plan's cluster, and reports whether clients
 These checks are not part of ``build_plan``, because a rehearsal must be able to run an unsafe plan.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress

@@ -6,8 +6,6 @@ memory, so it looks healthy until it has to start from a damaged file.
 An ovn-northd must also be active. Without one, no change in nb reaches sb, so new pods get no network.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

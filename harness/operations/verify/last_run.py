@@ -3,8 +3,6 @@
 Runbooks and printed commands record no run, so the last record can be older than the last change.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A check that got no response may hide a failure, so the result is inconclusive. 
 permit fails in the same way on a healthy cluster, so it is only a warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

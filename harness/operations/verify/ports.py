@@ -3,8 +3,6 @@
 This includes the check that nb has the ports of the cluster's nodes and pods.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -61,7 +59,7 @@ from harness.util.quoting import clean, word
 
 PORTS = "PORTS"
 
-_Tables = Mapping[str, Mapping[str, bytes]]
+type _Tables = Mapping[str, Mapping[str, bytes]]
 
 RECHECK_SECONDS = 30.0
 """The time for which a port may be missing. kube-ovn-controller looks for missing ports every 20 s."""

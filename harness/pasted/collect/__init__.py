@@ -5,8 +5,6 @@ The script runs wherever kubectl is available, so ovnswap itself needs no access
 ``docs/reference/cluster-file.md`` describes the format.
 """
 
-from __future__ import annotations
-
 import shlex
 from datetime import datetime
 from importlib import resources

@@ -4,8 +4,6 @@ The awk program in ``collect.sh`` does the replacing. It removes all unknown out
 commands and objects. A saved file may have been edited or extended, so this module first rejects any others.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The result is an allowed plan, a refusal, an error, or nodes that are down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -3,8 +3,6 @@
 If no run record describes an incomplete membership change, the change is inferred from the cluster alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A suggested fix as data. ``search.py`` combines these values, and fills ``Check.todo`` last."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from harness.cluster import ClusterView, Fact

@@ -6,8 +6,6 @@ and lets a rollout restart the next member. Advice must therefore be safe even i
 :mod:`harness.procedures.steps.compaction` describes the risk of the bootstrap snapshot.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, health

@@ -23,8 +23,6 @@ is tried at most once, and every recursion of ``_search_plans`` follows a newly 
 because they only combine the view's nodes with a few verbs and options.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 A checkpoint has no steps. It only selects steps from a plan that has the recorded digest.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import asdict, dataclass, replace

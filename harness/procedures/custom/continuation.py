@@ -1,7 +1,5 @@
 """Continue a user's reviewed plan. ``resume``, the gate, rehearsals and scenarios share this rule."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The function can put any text of the view into a command. The recorded state the
 that select nodes of the current view. The rebuilt view is an approximation, so always check the digest of the plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import count

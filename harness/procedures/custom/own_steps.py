@@ -4,8 +4,6 @@ The cluster's state does not show whether such a step has run. A pending step is
 plan, and is never run. A pending command has no arguments, so a run record cannot supply a program.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

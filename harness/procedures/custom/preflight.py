@@ -5,8 +5,6 @@ state also apply to the user's plan. The checks that depend on the order of the 
 steps. Before a plan starts, :mod:`harness.operations` also forecasts its rollouts and simulates it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Plans, journals and run records store only the reference as a string, and a stri
 only through a :class:`PythonProcedure`, which is created from the command line and is never read from a file.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import sys

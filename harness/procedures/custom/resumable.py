@@ -1,7 +1,5 @@
 """The ``resumable`` decorator, which lets the guarded procedure finish what a user's procedure has started."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import WRAPPER_ASSIGNMENTS
 from inspect import signature

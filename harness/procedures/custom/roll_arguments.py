@@ -1,7 +1,5 @@
 """Derive the ``last``, ``leaver`` and ``newcomer`` of a user's ``RollNextPod`` steps from the rest of the plan."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Protocol

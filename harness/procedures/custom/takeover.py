@@ -1,7 +1,5 @@
 """Combine the guarded procedure's membership steps with the remaining steps of a user's procedure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -6,8 +6,6 @@ A condition is a kind of problem, and a finding is one occurrence of it. Start w
 tests are in ``tests/procedures/diagnosis``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import ClusterView

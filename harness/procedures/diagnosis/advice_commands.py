@@ -1,7 +1,5 @@
 """Build the commands that findings suggest. The commands look up any value that the view does not contain."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Apply the quorum forecast of plans to the kubectl commands that ``status`` suggests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health

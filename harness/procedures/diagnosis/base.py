@@ -3,8 +3,6 @@
 ``manual/catalogue.md`` describes each condition for users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -13,7 +11,7 @@ from typing import Any
 from harness.cluster import ClusterView, NodeFiles
 from harness.cluster.preflight import REFUSED, WARN, Check
 
-Files = Mapping[str, NodeFiles]
+type Files = Mapping[str, NodeFiles]
 """The contents of the inspected database directories, by node."""
 
 Observation = partial(Check, "", "")

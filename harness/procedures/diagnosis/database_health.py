@@ -1,7 +1,5 @@
 """Measure the health of one database for monitoring, and distinguish unknown values from zeros."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 

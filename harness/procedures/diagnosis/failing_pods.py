@@ -3,8 +3,6 @@
 Some log lines can only be rated together with the state of the cluster, so their severity is adjusted here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

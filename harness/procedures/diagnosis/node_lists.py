@@ -4,8 +4,6 @@ These settings can drift through a mistake or an incomplete procedure. The Raft 
 members hold the data. The settings are therefore corrected, and a member is never removed to match them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 

@@ -4,8 +4,6 @@ A check includes a suggested fix only if the fix is manual. For the other checks
 searches for a plan that fixes the problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

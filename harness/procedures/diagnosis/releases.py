@@ -5,8 +5,6 @@ known bug, such as deleting the database. They also cover plans that rely on beh
 lack.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

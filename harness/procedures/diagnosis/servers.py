@@ -1,7 +1,5 @@
 """Collect everything that is known about each configured server of a database."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, MemberStatus, Node, Pod, Report, ServerEntry, health

@@ -6,8 +6,6 @@ and servers of another cluster.
 Advice asks for the status of a joining server before it tells the operator to wait for that server.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import (

@@ -5,8 +5,6 @@ the same as one from which the node was kicked, whatever its size. Only evidence
 node out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health

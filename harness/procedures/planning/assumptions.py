@@ -3,8 +3,6 @@
 A check is only reported when it fails or warns. A setting that the input does not show is never reported as ok.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload, saved_fields

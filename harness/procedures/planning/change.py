@@ -3,8 +3,6 @@
 :mod:`harness.procedures.diagnosis.plan_checks` defines the checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 The notes also describe the stalls and risks of leadership transfers, which one simulated run does not show.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import DATABASES, ClusterView, Node, health, nb_leader, placement

@@ -3,8 +3,6 @@
 In some releases, kube-ovn-controller fails after a leader change. A plan then also restarts it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 

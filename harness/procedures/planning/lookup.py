@@ -1,7 +1,5 @@
 """Look up nodes, workloads and address lists in a view, and raise a clear error if one is not found."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Reuse a saved plan with its original steps and order, even if this release would choose different ones."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

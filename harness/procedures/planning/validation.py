@@ -3,8 +3,6 @@
 This module also lists the preflight checks whose result depends on a plan's steps, and not only on the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The rule that every recovery decision must obey: only the operator may discard a newer copy."""
 
-from __future__ import annotations
-
 from harness.cluster import Database, DatabaseCopy
 from harness.cluster.database_copy import copies_ahead, describe_copies, may_lack_entries, rank_copies, was_replaced
 from harness.procedures.recovery.decisions import CopySelection, Decision

@@ -3,8 +3,6 @@
 ovn-northd and the ovn-controllers regenerate all of sb, so an empty sb loses no configuration. That is not true of nb.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

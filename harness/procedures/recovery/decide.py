@@ -7,8 +7,6 @@ although one of them is not lost.
 A rebuild can also have been interrupted while other nodes still have the files of the cluster that it replaces.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health

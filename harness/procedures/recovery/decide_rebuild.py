@@ -1,7 +1,5 @@
 """Decide how to replace a database: from its best copy, from a chosen file, or with an empty sb."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

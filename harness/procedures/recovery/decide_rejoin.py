@@ -1,7 +1,5 @@
 """Decide what remains to be done when both databases have a leader that the operator keeps."""
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_lists import omit_deferrable

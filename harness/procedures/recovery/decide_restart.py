@@ -1,7 +1,5 @@
 """Decide how to start databases that have no leader, but still have enough copies for quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, Node, health

@@ -1,7 +1,5 @@
 """The decisions that the recovery planner can make. Each names the copies that it keeps and discards."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
@@ -12,7 +10,7 @@ from harness.procedures.recovery.facts import RecoveryFacts
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.sources import order_members
 
-ServerFile = tuple[Database, Node]
+type ServerFile = tuple[Database, Node]
 """The regular file of a database on a node."""
 
 
@@ -241,7 +239,7 @@ class CleanUp:
     plan: Plan
 
 
-Decision = (
+type Decision = (
     Refuse
     | Restart
     | Rebuild

@@ -3,8 +3,6 @@
 If the input does not determine which copy to keep, an error asks the operator to choose one with ``--copy``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
@@ -27,7 +25,7 @@ from harness.procedures.recovery.missing_copies import CopyProblem
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
-CopiesAhead = dict[Database, tuple[DatabaseCopy, ...]]
+type CopiesAhead = dict[Database, tuple[DatabaseCopy, ...]]
 """The copies of each database that may contain rows missing from the current leader's cluster."""
 
 

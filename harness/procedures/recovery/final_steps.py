@@ -5,8 +5,6 @@ of ovs-ovn reaches them. After a recovery or an offline restore, they also compa
 joined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ reports LAST-COPY for as long as the files are in place.
 nothing to recover, and the plan from this module only renames them.
 """
 
-from __future__ import annotations
-
 from harness.cluster import DATABASES, ClusterView, Database, Node
 from harness.cluster.database_copy import (
     all_copies,

@@ -1,7 +1,5 @@
 """Assess a database that has no authoritative leader: which copies remain, and whether they are enough for quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ node, that file can be the only one with the rows. It has no Raft log, so a reco
 module finds such copies, and advises how to restore one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import NamedTuple

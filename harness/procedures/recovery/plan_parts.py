@@ -1,7 +1,5 @@
 """Steps and checks that several kinds of recovery plan share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Node

@@ -1,7 +1,5 @@
 """Build the plans that bootstrap a new cluster from a copy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Build the plans that keep the running databases and make other nodes join them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health

@@ -1,7 +1,5 @@
 """Turn a recovery decision into a plan. The builders do not choose which copy survives."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

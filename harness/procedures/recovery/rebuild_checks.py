@@ -1,7 +1,5 @@
 """The preflight checks and notes of a plan that rebuilds a database."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from harness.cluster import ClusterView, Database, Fact, Node, health

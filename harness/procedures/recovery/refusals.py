@@ -1,7 +1,5 @@
 """Refuse a recovery while the facts are too incomplete to choose a copy."""
 
-from __future__ import annotations
-
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import copies_possibly_ahead

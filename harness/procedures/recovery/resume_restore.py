@@ -4,8 +4,6 @@ The backup is used only if no node has the cluster that the run bootstrapped fro
 most once, and writes that followed the restore are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

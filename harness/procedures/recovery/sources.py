@@ -10,8 +10,6 @@ and finds no nb leader. The plan uses this order so that the two conditions neve
 3. Start the sb node once nb has a leader. Its start script finds that leader, so it joins nb.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node

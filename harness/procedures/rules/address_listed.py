@@ -4,8 +4,6 @@ Kube-OVN's start script exits if NODE_IPS lacks the pod's own address. If anothe
 would stay down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Pod, health, installers

@@ -6,8 +6,6 @@ The check is not in ``Step.guards``. It is the completion condition of the step 
 kick.
 """
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, installers
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.rules.base import Precondition

@@ -4,8 +4,6 @@ Protocols declare the fields of the steps that the guards read, because a rule c
 import the rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any, Protocol

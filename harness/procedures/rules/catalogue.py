@@ -7,8 +7,6 @@ stated here, and point to their code.
 ``tests/procedures/rules/test_safety_rules.py`` violates each rule on each route.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum

@@ -7,8 +7,6 @@ The check is not in ``Step.guards``, because it also depends on the plan and on 
 The runner's ``ClientPortGuard`` decides when it runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -10,8 +10,6 @@ The old node's disk is ignored, because removing that node is a valid fix. Nothi
 after them, where stopping would protect nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from harness.cluster import ClusterView

@@ -11,8 +11,6 @@ restart is often needed to finish or roll back a change.
 The check is not in ``Step.guards``. A step's action runs it as late as possible, after its leadership transfers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ ovsdb-server accepts a kick even if too few of the remaining members are live. T
 including a change that would undo the kick.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import (

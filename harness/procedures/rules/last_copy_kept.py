@@ -6,8 +6,6 @@ an empty cluster.
 The check is not in ``Step.guards``. A step's action runs it, because it reads files on the node.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 from harness.cluster import (

@@ -4,8 +4,6 @@ Two actors that each see a healthy cluster can each stop a member, which loses q
 check, because they hold the lock themselves.
 """
 
-from __future__ import annotations
-
 from harness.cluster import (
     ClusterView,
     run_record,

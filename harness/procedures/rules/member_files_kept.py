@@ -4,8 +4,6 @@ The files contain the member's votes and acknowledged writes. A member that lose
 lacks those writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Protocol
 

@@ -6,8 +6,6 @@ to add a voter.
 The printed check is that of OTHERS-HEALTHY, which waits until every member's pod is Ready.
 """
 
-from __future__ import annotations
-
 from harness.cluster import (
     DATABASES,
     ClusterView,

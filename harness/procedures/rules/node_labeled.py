@@ -4,8 +4,6 @@ ovn-central selects nodes by a label. Without it, a member's next pod cannot be 
 that pod can be scheduled there and fail to start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Node, Pod, health, installers

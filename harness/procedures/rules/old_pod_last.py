@@ -3,8 +3,6 @@
 That node has lost its label, so the replacement of its pod cannot be scheduled. The rollout would wait for it forever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from harness.cluster import (

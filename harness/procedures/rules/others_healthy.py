@@ -3,8 +3,6 @@
 A restart takes one server of each database down. If another server is down or lags, the rest may not form a quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from harness.cluster import (

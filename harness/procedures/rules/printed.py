@@ -5,8 +5,6 @@ Each command is self-contained, and is either a test or a wait. A test that fail
 failed query does not count as success.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

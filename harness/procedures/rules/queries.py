@@ -1,7 +1,5 @@
 """Questions about a cluster view that several rules and steps ask."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from harness.cluster import (

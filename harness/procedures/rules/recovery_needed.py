@@ -4,8 +4,6 @@ The missing members can return after the plan was created. A recovery would then
 that its copy lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol
 

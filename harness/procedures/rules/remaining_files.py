@@ -6,8 +6,6 @@ not finish, because that copy cannot be brought back.
 The check is not in ``Step.guards``. A step's action runs it as late as possible, after its leadership transfers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import (

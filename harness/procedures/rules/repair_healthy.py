@@ -3,8 +3,6 @@
 A repair kicks or restarts a server. The members that need no repair must keep quorum without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 A resumed rollout replaces the outdated pods as fast as they become Ready, without checking Raft.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 The servers of a retired node never return, but Raft would still count them as members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import (

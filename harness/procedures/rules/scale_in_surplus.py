@@ -4,8 +4,6 @@ Kubernetes chooses the pod. During a rollout it shrinks the largest ReplicaSet, 
 also prefers a member's NotReady pod to the old node's Ready one.
 """
 
-from __future__ import annotations
-
 from harness.cluster import (
     DATABASES,
     ClusterView,

@@ -3,8 +3,6 @@
 A running server keeps writing to the old file, and keeps serving the old cluster to the clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from harness.cluster import (

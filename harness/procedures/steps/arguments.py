@@ -5,8 +5,6 @@ user's code creates. Steps from saved plans, runbooks and mutations are not chec
 evaluated as they are.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -6,8 +6,6 @@ cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access
 A step records the line of the user's code that created it, so that a failure can point to that line.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import Field, dataclass, field, fields
@@ -97,7 +95,7 @@ class ManualAction:
         return f"{wait} It cannot verify that {self.unverified}." if self.unverified else wait
 
 
-ResourceAccess = tuple[frozenset[str], frozenset[str]]
+type ResourceAccess = tuple[frozenset[str], frozenset[str]]
 """The names of the resources that a step reads, and of those that it writes.
 
 A resource is a part of the cluster, such as ``raft nb`` or ``pods ovn-central``. It can also be a fact that one step

@@ -1,7 +1,5 @@
 """The step that runs one of the team's own programs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from contextlib import closing, suppress

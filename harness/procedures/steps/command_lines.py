@@ -6,8 +6,6 @@ comments have a :class:`CommentKind`, so that exported plans can present them co
 The loops that update and inspect the pods of a DaemonSet look up the nodes when they run, and query one node at a time.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -81,7 +79,7 @@ class PodDeletion:
         return f"{self.command}  # {self.remark}" if self.remark else self.command
 
 
-StepCommand = str | CommentedCommand | PodDeletion
+type StepCommand = str | CommentedCommand | PodDeletion
 """One of a step's own commands. ``str()`` returns the line to print."""
 
 

@@ -5,8 +5,6 @@ damaged later, Kube-OVN restarts it with an empty file and the same ID. It then 
 only member, and can elect itself. See "The first member leads alone" in ``docs/explanation/upstream-bugs.md``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress

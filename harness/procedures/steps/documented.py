@@ -4,8 +4,6 @@ They have no safety checks, and they wait only where the documentation does, suc
 ``rollout status``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import ClassVar
 

@@ -7,8 +7,6 @@ The nb and sb pods must be 1/1 Running. From v1.16.0, this also applies to the n
 times at one-second intervals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from harness.cluster import ClusterView, Database, MemberStatus, Pod

@@ -5,8 +5,6 @@ transfers. The next pod might then need a transfer to start, while the cluster c
 transfer can cause. The leaders are therefore checked again immediately before a member's pod is deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from itertools import cycle

@@ -4,8 +4,6 @@ They drain or delete nodes, delete individual pods and files, make a server leav
 sleep. Each step only runs its command and adds no safety checks. Those that set ``manual`` run only in labs.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import ClassVar, cast
 

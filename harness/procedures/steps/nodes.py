@@ -4,8 +4,6 @@ Damaged database files are only reported here. The rules FILES-INTACT and REMAIN
 step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import ClassVar

@@ -5,8 +5,6 @@ It reads the ports of the running nb first, and then compares them with the Kube
 A server sends no heartbeats while it processes a transaction, so the work is split into small transactions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -55,7 +53,7 @@ PORTS_PER_READ = 700
 
 PORTS_PER_DELETION = 200
 
-_ChangeBuilder = Callable[[Sequence[SwitchPort]], list[dict[str, Any]]]
+type _ChangeBuilder = Callable[[Sequence[SwitchPort]], list[dict[str, Any]]]
 
 MAX_ATTEMPTS = 3
 LEADER_TIMEOUT = 90.0

@@ -4,8 +4,6 @@ By the time a command runs, earlier steps may have replaced pods. The predicted 
 and select a rollout's next pod from the pods that will exist then. The servers' status reports are not updated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

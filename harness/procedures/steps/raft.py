@@ -1,7 +1,5 @@
 """Steps of ovnswap's own procedure that change a Raft configuration or verify that a change is complete."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import ClassVar
 

@@ -4,8 +4,6 @@ The last copy is never modified. The new cluster starts from a new file, and the
 under another name. See "Recovering from permanent loss of a quorum" in ovsdb(7).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import ClassVar

@@ -6,8 +6,6 @@ Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a datab
 (``.hdr``) would restore the old server ID, so it is renamed ("set aside") together with the database file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@
 puts the backup on a node, and the steps of a recovery bootstrap a new cluster from it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator

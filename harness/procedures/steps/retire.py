@@ -5,8 +5,6 @@ which data may be lost, and ovnswap's RBAC role does not permit these actions. T
 until its effect is visible. In a lab, they run automatically.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar

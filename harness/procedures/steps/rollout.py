@@ -3,8 +3,6 @@
 The steps in :mod:`.rollout_control` prepare the rollout for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace

@@ -8,8 +8,6 @@ They use three mechanisms (see fake_kube/README.md):
 * The ReplicaSet's deletion order is arranged so that the old node's pod is deleted last.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar

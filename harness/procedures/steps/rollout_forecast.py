@@ -4,8 +4,6 @@ The effect of a command depends on the Deployment's state (:attr:`Forecast.rollo
 state, or the command targets another workload, these functions predict no effect.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Make one leadership transfer without risking quorum, and hand ovn-northd's lock to a connected instance."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar

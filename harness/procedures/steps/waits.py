@@ -4,8 +4,6 @@ The runner reports the reason of ``executor.wait`` itself. Steps and guards use 
 with warnings, the runner's callback is stored in a context variable.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

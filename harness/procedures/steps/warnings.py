@@ -4,8 +4,6 @@ A step receives only an executor, which may be any wrapper or backend. The runne
 context variable.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ toward quorum. A member that lags may not stop either, because the cause can be 
 down may stop, because a reboot is the usual cure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Decide whether a machine that is not a member may hold the only copy of a database."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Protocol

@@ -7,8 +7,6 @@ to elect a leader in time once its vote is needed. A leader acknowledges its own
 the same test shows whether its disk works.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -37,7 +35,7 @@ POLL_INTERVAL = 5.0
 SETTLE_TIMEOUT = 30.0
 """The time that the servers get to follow the new leaders after the transfers, in seconds."""
 
-FileCheck = Callable[[ClusterView], ClusterView]
+type FileCheck = Callable[[ClusterView], ClusterView]
 """A function that checks the members' files, and returns a new view that includes the results."""
 
 WATCH_INTERVAL = 0.5

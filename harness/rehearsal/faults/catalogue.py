@@ -3,8 +3,6 @@
 :class:`FaultContext` holds the parts of the cluster state at injection time that determine a fault's effect.
 """
 
-from __future__ import annotations
-
 from dataclasses import KW_ONLY, dataclass, replace
 from enum import Enum, auto
 

@@ -5,8 +5,6 @@ A temporary fault is still active when the procedure starts. After any other fau
 The initial fault ``old-files`` makes a spare node a former member that still has its database files.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Callable

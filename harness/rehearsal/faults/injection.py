@@ -5,14 +5,12 @@ delegates node faults to the lab and simulates operator faults by dropping or de
 concurrent operators and automation.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import NoReturn, TypeVar, cast
+from typing import NoReturn, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
@@ -61,10 +59,9 @@ CLOCK_JUMP_SECONDS = 3600.0
 AUTOMATION_KICK_SECONDS = 60.0
 """The simulated seconds for which the ``auto-kick`` fault keeps kicking the servers that were not members initially."""
 
-T = TypeVar("T")
-DuePredicate = Callable[[PlannedFault], bool]
+type DuePredicate = Callable[[PlannedFault], bool]
 """A predicate that returns whether a fault is due now."""
-Chooser = Callable[[str, int], int]
+type Chooser = Callable[[str, int], int]
 """A source of random choices. It takes the name of a choice and a limit, and returns a number below the limit."""
 
 
@@ -308,7 +305,7 @@ class FaultInjector(ExecutorWrapper):
 
     # -- Intercepted executor calls --
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         if self._dead:
             raise OperatorDied
         is_pause_after_resume = self._rollout_resumed and action.method_name == "pause"
@@ -370,7 +367,7 @@ class FaultInjector(ExecutorWrapper):
         clock.changed |= pods != view.pods
         return replace(view, pods=pods)
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         def poll() -> T | None:
             if self._dead:
                 raise OperatorDied

@@ -3,8 +3,6 @@
 :mod:`harness.rehearsal.merged_runs` compares these records to find the runs that have reached the same state.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Mapping

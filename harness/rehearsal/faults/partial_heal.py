@@ -5,8 +5,6 @@ stay broken, provided that the other nodes form a majority of every Raft configu
 become healthy on their own (TigerBeetle's VOPR: "liveness on a core").
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -5,12 +5,9 @@ its own next wait. This keeps the run deterministic, and interleaves the command
 the same pods.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health
 from harness.cluster.addresses import host_of
@@ -19,8 +16,6 @@ from harness.executor import LabExecutor
 from harness.procedures.plan import Plan
 from harness.runner import Pace, Progress, Runner
 from harness.runner.executor_wrapper import ExecutorWrapper
-
-T = TypeVar("T")
 
 MAX_RETRIES = 3
 """The maximum number of times that the second operator reruns a stopped command."""
@@ -109,7 +104,7 @@ class SecondOperator(ExecutorWrapper):
 
     # -- Executor methods called by this operator's runner --
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         deadline = self.inner.now() + timeout
         while True:
             result = condition()

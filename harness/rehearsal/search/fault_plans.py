@@ -7,8 +7,6 @@ A covering array is a small set of test inputs for pairwise testing. Each input 
 (factor). Every allowed pair of values appears in at least one row.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -32,13 +30,13 @@ PAIR_STRATEGIES = ("covering", "all")
 FEISTEL_ROUNDS = 4
 """The number of rounds in the Feistel network of :func:`shuffled_indexes`."""
 
-CompatibilityCheck = Callable[[int, int, int, int], bool]
+type CompatibilityCheck = Callable[[int, int, int, int], bool]
 """A function of (a, b, c, d) that returns whether value b of factor a may share a row with value d of factor c.
 
 It is always called with a < c.
 """
 
-Pair = tuple[int, int, int, int]
+type Pair = tuple[int, int, int, int]
 
 
 def schedules(count: int, seed: int | None = None) -> list[ScheduleSource]:

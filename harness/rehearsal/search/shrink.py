@@ -4,8 +4,6 @@ Every candidate is an ordinary case, so the result can be replayed. A candidate 
 same kind of reason, unless the caller supplies its own predicate as ``is_same_failure``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
@@ -18,7 +16,7 @@ from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.worker_pool import StopPredicate, never
 from harness.tape import Edit, ScheduleSource
 
-FailurePredicate = Callable[[RunSummary], bool]
+type FailurePredicate = Callable[[RunSummary], bool]
 
 DEFAULT_MAX_RUNS = 200
 """The default maximum number of runs for shrinking one failure."""

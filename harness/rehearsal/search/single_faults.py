@@ -6,8 +6,6 @@ AFTER is used only for the last step. A step that lowers the fault tolerance, fo
 has a TOLERANCE point at the first moment of its lowest tolerance.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Hashable, Sequence
 from contextlib import closing

@@ -6,8 +6,6 @@ A space-time diagram has a vertical line per server, and a row per message in ch
 spaced and have their timestamps on the left. The arrow of a lost message stops midway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby

@@ -1,7 +1,5 @@
 """The content model of an HTML report, and its rendering from a template with inline CSS and charts."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cache

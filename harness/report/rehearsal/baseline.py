@@ -1,7 +1,5 @@
 """Record the rehearsed plan and its run without faults, which the reports compare all other runs with."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 

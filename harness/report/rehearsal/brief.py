@@ -1,7 +1,5 @@
 """Fit the limits and warnings of a verdict into the few lines of a short report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

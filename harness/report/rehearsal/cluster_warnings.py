@@ -1,7 +1,5 @@
 """Select the warnings of ``ovnswap status`` that a change board must see. A lab does not reproduce their risks."""
 
-from __future__ import annotations
-
 from harness.cluster import ClusterView
 from harness.cluster.preflight import WARN
 from harness.procedures import diagnosis

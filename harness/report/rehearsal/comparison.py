@@ -1,7 +1,5 @@
 """Format the runs on a real lab next to the simulator's predictions, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Derive the answers that a change board needs from a rehearsal. The terminal and the HTML report both show them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Format a rehearsal for an 80-column terminal. The decision comes last, so that it stays on the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.rehearsal.campaign import Rehearsal

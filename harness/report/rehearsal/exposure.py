@@ -1,7 +1,5 @@
 """Format a procedure's exposure (:mod:`harness.rehearsal.exposure`) as text and as JSON data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

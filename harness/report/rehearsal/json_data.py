@@ -1,7 +1,5 @@
 """Serialize the results of a rehearsal for ``-o json``."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -4,8 +4,6 @@ A report warns about the releases that were not examined, and about the problems
 not have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime

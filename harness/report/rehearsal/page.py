@@ -4,8 +4,6 @@ The decision fills the first screen. The evidence follows: the cluster's identit
 their replay commands, a grid of all results, the measurements, the plan, the details of the test and the timelines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime

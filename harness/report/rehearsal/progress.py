@@ -1,7 +1,5 @@
 """Report the progress of a rehearsal, as plain lines for logs or as a live terminal display."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 

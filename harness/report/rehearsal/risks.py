@@ -1,7 +1,5 @@
 """Describe the risks that a rehearsal has found, for a reader who does not know the names of the faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Describe how long writes stall without a fault, with the worst fault, and if another actor interferes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Format the results and the steps of a rehearsal as text."""
 
-from __future__ import annotations
-
 import heapq
 import shlex
 from collections import Counter
@@ -51,7 +49,7 @@ MAX_FAULTS_LISTED = 5
 
 STEP_HEADINGS = ("step", "fault types tried", "title")
 
-_Option = tuple[str, ...]
+type _Option = tuple[str, ...]
 """An option of a command, followed by its values."""
 _NO_CONFIG = ("--no-config",)
 _SINGLE_OPTIONS = frozenset(("--members", "--kubernetes", "--max-stall", "--"))

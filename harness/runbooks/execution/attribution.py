@@ -9,8 +9,6 @@ The events have the form in which the failures of a plan are explained. :class:`
 that make a recovery lose data, so that a failed run can report its cause and not a symptom.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

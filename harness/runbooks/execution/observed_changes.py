@@ -5,8 +5,6 @@ would have sent, which are derived from the effect of each request. The requests
 the command that sent them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -30,7 +28,7 @@ from harness.runner.session import Observer
 
 _KICK_COMMAND_PATTERN = re.compile(r"cluster/kick\W+(OVN_\w+)\W+([^\s'\"]+)")
 
-Change = tuple[str, tuple[object, ...]]
+type Change = tuple[str, tuple[object, ...]]
 """The name of an action and its arguments."""
 
 _CLUSTER_COMMAND = re.compile(r"(?:kubectl|ssh|helm|talosctl|ovnswap) ")

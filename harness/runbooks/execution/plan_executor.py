@@ -1,11 +1,8 @@
 """The executor on which a script's ``ovnswap apply`` runs its plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from harness.cluster import ClusterView, Database, health
 from harness.emulator.change_log import ChangeLog
@@ -16,8 +13,6 @@ from harness.procedures.request import build_plan
 from harness.runner.executor_wrapper import ExecutorCall
 from harness.runner.runner import Runner
 from harness.runner.session import ObservedExecutor, Observer
-
-T = TypeVar("T")
 
 PLAN_CLIENT = "ovnswap apply"
 """The client name of the changes that a plan makes."""
@@ -31,14 +26,14 @@ class PlanExecutor(ObservedExecutor):
         assert isinstance(changes.clock, ScriptClock), "scripts run in simulated time"
         self._changes, self._clock = changes, changes.clock
 
-    def perform(self, action: ExecutorCall[T]) -> T:
+    def perform[T](self, action: ExecutorCall[T]) -> T:
         request = self._changes.record_request(self._describe(action), PLAN_CLIENT, is_retried=True)
         try:
             return super().perform(action)
         finally:
             self._changes.after_change(request)
 
-    def _describe(self, action: ExecutorCall[T]) -> str:
+    def _describe[T](self, action: ExecutorCall[T]) -> str:
         match action.method_name, action.arguments:
             case "kick", (Database() as database, _, server):
                 return f"cluster/kick {database.schema} {server}"  # Lint finds kicks by this command.
@@ -53,7 +48,7 @@ class PlanExecutor(ObservedExecutor):
     def sleep(self, seconds: float) -> None:
         self._clock.block(seconds)
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+    def wait[T](self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         deadline = self.now() + timeout
         while not (result := condition()):
             if self.now() >= deadline:

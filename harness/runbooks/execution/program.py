@@ -1,7 +1,5 @@
 """The program or runbook to execute, the files that it uses, and the cluster that it is written for."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -3,8 +3,6 @@
 The lab only records what the servers did. This module adds the script's commands, the failures and the verdict.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

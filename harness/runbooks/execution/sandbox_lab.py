@@ -1,7 +1,5 @@
 """Create a temporary lab with an API server, and run a program against it in a sandbox."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Run an unmodified script once on a new lab with injected faults, in the interpreter or in a sandbox."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import replace

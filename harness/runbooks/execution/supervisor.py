@@ -3,8 +3,6 @@
 A script has no steps, so each of its changes to the cluster counts as a step that lasts until the next change.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence

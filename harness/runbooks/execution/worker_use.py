@@ -1,7 +1,5 @@
 """Check whether a script's run could have been different with the workers that its lab has omitted."""
 
-from __future__ import annotations
-
 import shlex
 
 from harness.cluster.switches import OVS_APP

@@ -4,8 +4,6 @@ The parser follows docs.ansible.com: a play runs on its ``hosts:``, and a task h
 keywords. Each unknown module is reported with its line.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

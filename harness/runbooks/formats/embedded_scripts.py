@@ -1,7 +1,5 @@
 """Extract the shell script from a crontab, a CI workflow or a Job manifest, preserving line numbers."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ sections. If a checksum does not match, the edited commands are translated into 
 Only commands whose effect is certain are translated, so an edit is never evaluated as if it had not been made.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re
@@ -113,7 +111,7 @@ def read_export_releases(data: bytes) -> Versions | None:
         return None  # read_export reports the damaged plan.
 
 
-ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]
+type ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]
 
 
 def read_export(text: str, view: ClusterView | None) -> ParsedExport | None:

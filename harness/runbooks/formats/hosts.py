@@ -1,7 +1,5 @@
 """Determine the machines on which a command runs, from the heading, sentence or step text above it."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

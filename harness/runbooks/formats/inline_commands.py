@@ -4,8 +4,6 @@ A command is meant to be run if it follows only a number, a bullet, a prompt or 
 in the middle of a sentence may be just a mention.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ A runbook often shows the content of a Helm values file, and leaves it to the op
 values are passed to the runbook's ``helm upgrade`` commands.
 """
 
-from __future__ import annotations
-
 import html
 import json
 import re

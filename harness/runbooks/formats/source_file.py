@@ -4,8 +4,6 @@ A runbook consists of headings, and of commands with the output shown below them
 hand, whereas a program is executed as a whole. A program may read only some of the files that it refers to.
 """
 
-from __future__ import annotations
-
 import os
 import posixpath
 import re

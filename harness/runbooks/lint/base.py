@@ -1,19 +1,15 @@
 """The types for lint rules, their findings and their input."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.manual import Kind, load_entries
 from harness.procedures.steps import SetEnv, Step
 from harness.runbooks.runbook import Runbook
-
-S = TypeVar("S", bound=Step)
 
 ERROR, WARNING, NOTE = "error", "warning", "note"
 MEMBERSHIP_VERBS = ("remove", "add", "replace")
@@ -120,7 +116,7 @@ class LintContext:
             )
         )
 
-    def find_steps(self, *kinds: type[S]) -> Iterator[tuple[int, int, S]]:
+    def find_steps[S: Step](self, *kinds: type[S]) -> Iterator[tuple[int, int, S]]:
         """Yield (index, line, step) for each step of the given ``kinds``."""
         return (
             (at, written.line, written.step)
@@ -148,7 +144,7 @@ class Omission:
     description: str
 
 
-LintProblems = Iterator[tuple[int, str | Omission]]
+type LintProblems = Iterator[tuple[int, str | Omission]]
 """The (line, problem) pairs that a check yields."""
 
 

@@ -1,7 +1,5 @@
 """The implementations of the lint rules. Each check yields (line, problem) pairs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from itertools import takewhile

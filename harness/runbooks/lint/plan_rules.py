@@ -4,8 +4,6 @@ A missing, added or moved step is reported unless the edit has no effect. It is 
 the previous step, to omit a step whose value is already set, and to swap independent steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ The rules examine scale and set env steps, so a Helm upgrade is first expanded i
 its operation open, the findings that depend on the operation are marked as guesses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Find the edits that turn one list of steps into another, and select the lint rule that covers each edit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Follow a stopped server or a quorum loss back to the change or fault that caused it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 ovnswap's own frames are removed from the traceback of an error that the explanation already describes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile

@@ -4,8 +4,6 @@ Plans, scenarios and scripts all use :func:`find_known_issues`. Each rule needs 
 a broad match would make a regression look expected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

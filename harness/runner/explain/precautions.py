@@ -1,7 +1,5 @@
 """Check a fix against the run, so that it does not advise a precaution that the procedure already takes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL

@@ -3,8 +3,6 @@
 An explanation has a fix only if the run shows the mistake that the fix corrects. There is no default fix.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from harness.invariants.actions import STOP_SERVERS

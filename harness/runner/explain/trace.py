@@ -1,7 +1,5 @@
 """Record which step made each change to the cluster and how each attempt ended, and find a run's write stalls."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Convert an awk program to closures, and run it. Scripts run the same programs in every poll, so they are cached."""
 
-from __future__ import annotations
-
 import math
 import operator
 from collections.abc import Callable, Sequence
@@ -15,11 +13,11 @@ from harness.shell.errors import Unknown
 from harness.shell.expressions import ASSIGNMENT_OPERATORS, Left, SyntaxTree, Value
 from harness.shell.regex import compile_regex
 
-_Expression = Callable[[AwkState], Any]
-_Statement = Callable[[AwkState], str | None]
+type _Expression = Callable[[AwkState], Any]
+type _Statement = Callable[[AwkState], str | None]
 """A compiled statement. It returns ``break``, ``continue`` or ``return`` to leave the enclosing statements."""
-_Setter = Callable[[AwkState, Value], None]
-_Functions = dict[str, tuple[list[str], _Statement]]
+type _Setter = Callable[[AwkState, Value], None]
+type _Functions = dict[str, tuple[list[str], _Statement]]
 
 _COMPARE = dict(
     zip(COMPARISONS, (operator.eq, operator.ne, operator.lt, operator.le, operator.gt, operator.ge), strict=True)

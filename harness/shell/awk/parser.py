@@ -1,7 +1,5 @@
 """Parse an awk program into tuples of an operator and its operands. Unsupported syntax raises :class:`Unknown`."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import NoReturn

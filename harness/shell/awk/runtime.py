@@ -1,7 +1,5 @@
 """The values, variables and built-in functions of a running awk program."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any

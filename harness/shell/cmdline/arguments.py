@@ -3,8 +3,6 @@
 kubectl's options follow ``kubectl options`` and ``-h`` in kubectl 1.32.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

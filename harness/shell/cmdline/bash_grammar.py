@@ -9,8 +9,6 @@ The grammar differs in five ways:
 - In an assignment such as ``a=$b.$c.$d``, it can take a ``$`` as literal text, and the rest as a command.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ A command is recognized by its shell prompt, which can also name the host, or by
 their prefixes.
 """
 
-from __future__ import annotations
-
 import re
 
 from harness.shell.cmdline.normalize import KUBECTL_PROVIDERS

@@ -6,8 +6,6 @@ The lab cannot simulate a change of the version. It runs the start script and th
 to end, whatever its pods' images are.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ ovnswap then needs to know only one form of each command. The source is the migr
 of the plugin, and its pkg/ko/database.go.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """A removal that appends steps to the guarded plan."""
 
-from __future__ import annotations
-
 import dataclasses
 
 from harness import ClusterView, Plan

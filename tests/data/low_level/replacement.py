@@ -1,7 +1,5 @@
 """A resumable replacement from low-level steps, in the guarded order with the fewest restarts."""
 
-from __future__ import annotations
-
 import dataclasses
 
 from harness import ClusterView, Plan, resumable

@@ -1,7 +1,5 @@
 """The download of the pinned kind binary. The tests with the real pytest-kind use an HTTP server on loopback."""
 
-from __future__ import annotations
-
 import hashlib
 import platform
 import socket

@@ -1,7 +1,5 @@
 """The checks of the machine that run before a kind cluster is created, with a fake Docker."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

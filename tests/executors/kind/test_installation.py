@@ -1,7 +1,5 @@
 """The kind backend's choice of installation, its chart commands and its pytest session, with fake external programs."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import os

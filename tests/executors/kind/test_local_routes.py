@@ -1,7 +1,5 @@
 """Tests of the routes that keep a kind node's traffic to Service and pod addresses on the Docker network."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

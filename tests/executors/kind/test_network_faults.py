@@ -1,7 +1,5 @@
 """Tests for the nftables rules that inject network faults on kind nodes. A fake Docker records the rules."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the kube backend against a lab's API server."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

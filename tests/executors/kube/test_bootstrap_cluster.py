@@ -1,7 +1,5 @@
 """Tests for the script that bootstraps a new cluster from a member's file, using the real ovsdb-tool."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Tests for the changes that the Kubernetes executor makes, and for its lock, against a fake API server."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

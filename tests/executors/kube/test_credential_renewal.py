@@ -1,7 +1,5 @@
 """Tests for credentials that expire or are rotated while ovnswap runs, against the lab's API server."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

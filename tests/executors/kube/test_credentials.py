@@ -1,7 +1,5 @@
 """Check that a client key is usable without being written to a file that a killed process could leave behind."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

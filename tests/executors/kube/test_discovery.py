@@ -1,7 +1,5 @@
 """Tests for reading the Kube-OVN installation from Kubernetes objects, and for refusing unsupported installations."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from pathlib import Path

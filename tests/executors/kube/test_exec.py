@@ -1,7 +1,5 @@
 """Tests for running commands in pods, and for distinguishing command, connection and container runtime failures."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """File checks of one directory run one at a time."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

@@ -1,7 +1,5 @@
 """Tests for the script that reads database files, using the real ovsdb-tool."""
 
-from __future__ import annotations
-
 import subprocess
 import uuid
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the check of a running server's file, using the real ovsdb-tool."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Compares the quorum that the kube backend reports with the outage that a client of real servers experiences."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for ``--context in-cluster`` over HTTPS, and for the example manifests on a real API server."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

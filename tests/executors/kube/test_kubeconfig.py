@@ -1,7 +1,5 @@
 """Tests for reading a kubeconfig, selecting its proxy, and keeping its credentials out of errors."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

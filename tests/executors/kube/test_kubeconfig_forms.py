@@ -8,8 +8,6 @@ The clients differ in one form. If a gateway supports SPDY but not WebSocket, ku
 ``exec-failed``.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests for ``ObjectPatcher`` with lost responses, rejected requests and concurrent changes by other clients."""
 
-from __future__ import annotations
-
 import copy
 from contextlib import nullcontext
 

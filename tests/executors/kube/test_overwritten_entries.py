@@ -1,7 +1,5 @@
 """Tests for members whose files have overwritten entries, gaps or schema conversions, on real servers."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -1,8 +1,6 @@
 """Tests for rare API responses and cluster states. Mutation testing showed that other tests do not cover them."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import errno
 import json
 from contextlib import nullcontext

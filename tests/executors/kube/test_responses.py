@@ -1,8 +1,6 @@
 """Tests for the parts of the Kubernetes executor: the requests they send, their timeouts, and their error handling."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

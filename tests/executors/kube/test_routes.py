@@ -1,7 +1,5 @@
 """Tests that ovnswap sends the same requests as the generated methods of the package ``kubernetes``."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,8 +1,6 @@
 """Tests of how the kube backend polls nodes that are frozen, busy or slow, and of the quorum that it reports."""
 
 # ruff: noqa: F811
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests for the ``ovsdb`` backend on real servers: cluster creation, operations, faults and cleanup."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

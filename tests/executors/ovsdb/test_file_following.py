@@ -1,7 +1,5 @@
 """Tests for reading Raft events from a database file while it grows, is replaced or is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the parts of the ovsdb backend that work without OVS: files, JSON-RPC, workers and run directories."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests for ``RealClock``, which runs timers in scaled wall-clock time."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 All servers run in a private network namespace, whose loopback device has the addresses of the three nodes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Tests for the simulator's conversions of database files: ovnswap's own, and that of ``cluster-to-standalone``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Check that the kubelet's back-off delays the surviving members after a long loss of quorum."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

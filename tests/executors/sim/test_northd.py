@@ -1,7 +1,5 @@
 """Tests for the simulated ovn-northd's reconnection back-off, and for the leadership rules that avoid it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_16_2

@@ -1,7 +1,5 @@
 """Tests for the simulated lock of ovn-northd. tests/conformance/test_lock_timeout.py has the real servers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Check the durations and timeouts of the start script's requests to other servers in the simulator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

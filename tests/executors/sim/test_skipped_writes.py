@@ -1,7 +1,5 @@
 """Check that ``skips_idle_writes`` skips only writes that could not reveal a problem."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1

@@ -1,7 +1,5 @@
 """Tests for the start script's leader-only write in the simulated cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from ci.pinned import V1_16_2

@@ -1,7 +1,5 @@
 """Check that the simulator's cached cluster view always equals an uncached one."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import pytest

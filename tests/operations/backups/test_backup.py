@@ -1,7 +1,5 @@
 """Tests for ``ovnswap backup`` with the Kubernetes executor and a simulated cluster."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json

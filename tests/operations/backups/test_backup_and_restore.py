@@ -1,7 +1,5 @@
 """Back up and restore real ovsdb-server databases through the lab's API server."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

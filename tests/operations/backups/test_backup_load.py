@@ -3,8 +3,6 @@
 The servers' own debug logs show whether they were asked for a dump, and the real ovsdb-tool reads the backups.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 from contextlib import ExitStack, closing

@@ -4,8 +4,6 @@ After the operator has followed the printed advice, there is one cluster, exit c
 followed the restore is lost, and no address is used twice.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.restores.clusters import needs_ovsdb_tool, open_real_cluster, open_simulated_cluster

@@ -1,7 +1,5 @@
 """Tests of ``resume`` and ``abort`` after an interrupted restore, and of the checks of its result."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -3,8 +3,6 @@
 The expected rows are those that the member itself serves. The actual rows come from another real server.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for backup and restore with the real ovsdb-tool, in a container that lacks memory or gzip."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from dataclasses import dataclass

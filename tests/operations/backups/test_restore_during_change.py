@@ -1,7 +1,5 @@
 """Tests of a restore while an addition, removal or replacement is unfinished, and of finishing that change."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

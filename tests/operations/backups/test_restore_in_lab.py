@@ -1,7 +1,5 @@
 """``restore`` accepts the backups of a simulated lab and rejects files that cannot be backups."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Check what ``plan``, ``check`` and ``apply`` report about the ports in a backup, on real servers."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

@@ -3,8 +3,6 @@
 The expected rows are selected from the servers, so they do not pass through the code that reads a backup.
 """
 
-from __future__ import annotations
-
 import gzip
 import lzma
 import random

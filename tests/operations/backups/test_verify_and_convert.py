@@ -1,7 +1,5 @@
 """Tests for ``ovnswap verify --backup`` and ``ovnswap convert``, with the real ovsdb-tool."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

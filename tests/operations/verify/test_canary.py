@@ -1,7 +1,5 @@
 """Tests for ``ovnswap verify --canary``. The lab has no pod network, so the tests supply the canary's status."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

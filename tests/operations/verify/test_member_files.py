@@ -1,7 +1,5 @@
 """``verify`` checks the database files of the members, and its advice fixes a damaged one."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Check real ovn-northd instances through a lab's API server."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

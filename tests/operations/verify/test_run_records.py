@@ -1,7 +1,5 @@
 """``verify`` and ``status`` after changes that an export has made, finished or reversed."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from contextlib import closing

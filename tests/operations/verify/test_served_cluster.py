@@ -1,7 +1,5 @@
 """Tests for the evidence that nb serves the cluster and that pods work, with ``--backend kube`` on the simulator."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Tests for ``apply`` with a cluster file, either in a lab built from the file or on the real cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

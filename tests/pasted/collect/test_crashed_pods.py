@@ -1,7 +1,5 @@
 """Tests for the output of collect.sh when no ovn-central container is running."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

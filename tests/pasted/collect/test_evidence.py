@@ -1,7 +1,5 @@
 """Tests that collect.sh saves server errors, pod messages and certificate dates, and that they affect the verdict."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests for passing a cluster file as a command argument, including common mistakes."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A cluster file records the members' free disk space, so it gets the same verdict as the live cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for detecting non-default Helm chart settings from Kubernetes objects, in every supported output format."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Tests for node-files.sh, run in a real shell on files from the real ovsdb-tool."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that a cluster file and the live cluster produce the same plan."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from pathlib import Path

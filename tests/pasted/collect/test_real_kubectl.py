@@ -1,7 +1,5 @@
 """Tests that collect.sh produces the same output with the real kubectl as with the fake one."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

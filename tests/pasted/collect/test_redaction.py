@@ -1,7 +1,5 @@
 """Tests for ``--redact``, which replaces names and addresses while keeping the cluster file usable."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests that ``--redact`` publishes no unexpected text, wherever that text is in its input."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Tests for collect.sh, run in real shells with a fake kubectl."""
 
-from __future__ import annotations
-
 import copy
 import json
 import os

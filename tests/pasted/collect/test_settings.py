@@ -1,7 +1,5 @@
 """A cluster file contains the workload settings that plans check."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests that every source of a cluster view reports the file sizes, and the settings that must suit them."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests for cluster files that collect.sh did not finish, and for complete files that only look different."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

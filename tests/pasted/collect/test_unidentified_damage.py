@@ -1,7 +1,5 @@
 """Tests that follow the advice for a storage error of a pod that no longer exists."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

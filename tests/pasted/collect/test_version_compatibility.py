@@ -1,7 +1,5 @@
 """Tests for reading OVN_VERSION_COMPATIBILITY from a cluster file."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

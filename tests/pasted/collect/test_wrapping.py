@@ -1,7 +1,5 @@
 """Tests that neither the text around a cluster file nor its path changes a result."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

@@ -1,7 +1,5 @@
 """A file from collect.sh is never bad input, whatever values the cluster has and whichever requests fail."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 The cluster must become healthy without losing rows or healthy members.
 """
 
-from __future__ import annotations
-
 import tomllib
 from contextlib import closing
 

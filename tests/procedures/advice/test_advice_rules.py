@@ -1,7 +1,5 @@
 """Advice must pass the quorum forecast, and must say so if it knows no safe action."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Follow the advice about standalone copies and deleted files on real servers, with the real kubectl."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Follow the advice while the leader is adding a server whose file belongs to another cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.truth.advice import run_state

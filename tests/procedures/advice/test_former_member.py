@@ -1,7 +1,5 @@
 """The advice for a node that was removed manually, and that still has its database files."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

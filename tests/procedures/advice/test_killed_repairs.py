@@ -3,8 +3,6 @@
 ``tests/operations/test_last_copies.py`` has similar tests for ``recover``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import DATABASES, Versions

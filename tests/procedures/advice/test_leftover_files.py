@@ -1,7 +1,5 @@
 """Follow the advice for a former member's database files, with real servers, kubectl and ``ovnswap collect``."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

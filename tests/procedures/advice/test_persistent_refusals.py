@@ -4,8 +4,6 @@ The cases are the refusals that other tests do not cover. The causes that the si
 tests/procedures/advice/test_refusal_advice.py.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Follow the first advice of the ``platform-label`` refusal, with the node selectors of three platforms."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Run printed commands that need the real kubectl or real database servers, through a lab's API server."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -4,8 +4,6 @@ The random searches in this folder follow the advice for common faults. These te
 do not generate. tests/procedures/advice/test_printed_commands.py has the commands that need real programs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Check that applying the remediation of each finding makes the cluster healthy without causing damage."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that suggested plans pass their preflight checks, so that following advice does not lead to another refusal."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

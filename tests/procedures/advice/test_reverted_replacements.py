@@ -1,7 +1,5 @@
 """Follow the advice of ``status`` after an installer has reverted two replacements."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

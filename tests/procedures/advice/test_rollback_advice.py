@@ -1,7 +1,5 @@
 """Tests that run the rollback commands which a refusal suggests when no plan can continue."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The advice for a removal that stopped because the old node rebooted after it had lost its label."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Check that the advice ends for wrong values and unknown commands, which no rule was written for."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 

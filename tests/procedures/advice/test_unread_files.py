@@ -1,7 +1,5 @@
 """Follow the advice while a rollout waits for a member whose database files ``status`` cannot read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

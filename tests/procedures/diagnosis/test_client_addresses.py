@@ -1,7 +1,5 @@
 """Which values of OVN_DB_IPS keep a client from using the databases."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that each diagnosed condition is detected in isolation and is not confused with similar situations."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from types import ModuleType

@@ -1,7 +1,5 @@
 """Tests for findings that depend on a node's database files, such as lost disks and kicked servers."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

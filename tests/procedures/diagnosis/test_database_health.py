@@ -1,7 +1,5 @@
 """Tests that the measurements for monitoring distinguish live, down and unknown servers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

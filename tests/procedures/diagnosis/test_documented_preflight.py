@@ -1,7 +1,5 @@
 """Tests for the preflight checks that are added when the documented procedure runs on a real cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for diagnosing clusters with an even number of members."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.procedures.advice.search import diagnose

@@ -1,7 +1,5 @@
 """Tests of the findings whose advice names a setting of Helm or of a firewall."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for diagnosing a server that reports inconsistent data in its storage status."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """Tests for diagnosing a mismatch between the labeled nodes and the members."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.cluster import Fact

@@ -1,7 +1,5 @@
 """Tests for the finding that no ovn-northd can reach the leaders of both databases."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

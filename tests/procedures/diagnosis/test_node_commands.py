@@ -1,7 +1,5 @@
 """Tests that commands for a node's shell name the node, and do nothing on any other machine."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that ``old-configuration`` needs evidence, and that its advice restarts pods only when that is safe."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

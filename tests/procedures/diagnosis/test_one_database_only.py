@@ -1,7 +1,5 @@
 """Tests for a node that is a member of only one database, and for plans that forecast quorum loss."""
 
-from __future__ import annotations
-
 import re
 
 from harness.cluster import Database

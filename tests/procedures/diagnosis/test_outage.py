@@ -1,7 +1,5 @@
 """Tests for the path from pasted output to a recovery plan when every ovn-central pod is down."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for detecting known Raft bugs from the OVS and Kube-OVN versions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The leader reports "catchup" even for a server of another cluster, so only that server's status shows the problem."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

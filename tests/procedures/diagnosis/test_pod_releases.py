@@ -1,7 +1,5 @@
 """Tests that a release-dependent rule applies if it holds for the template or for any pod that it concerns."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

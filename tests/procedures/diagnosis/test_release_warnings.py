@@ -1,7 +1,5 @@
 """Tests for the warnings about releases that were not examined or that have a known bug."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import kube_ovn_releases

@@ -1,7 +1,5 @@
 """A single member may have bootstrapped an empty cluster, so files on another node may be the only copy."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Preflight checks for the start scripts and health checks of older Kube-OVN releases."""
 
-from __future__ import annotations
-
 import pytest
 
 from fake_kube.profile import kube_ovn_profile

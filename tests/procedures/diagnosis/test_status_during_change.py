@@ -1,7 +1,5 @@
 """Tests that ``status`` gives no conflicting advice while an operator runs a plan's commands manually."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

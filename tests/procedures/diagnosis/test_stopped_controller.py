@@ -1,7 +1,5 @@
 """Tests that ``ovnswap status`` reports a kube-ovn-controller that does not run."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for detecting that ENABLE_SSL no longer matches the members' addresses, before a plan changes anything."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

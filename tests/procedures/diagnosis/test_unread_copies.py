@@ -1,7 +1,5 @@
 """Tests for the evidence that a listed non-member does not have the only copy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

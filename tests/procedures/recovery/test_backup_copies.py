@@ -1,7 +1,5 @@
 """Tests for listing and recovering from database copies that are not in use: set-aside files and backups."""
 
-from __future__ import annotations
-
 import json
 import re
 

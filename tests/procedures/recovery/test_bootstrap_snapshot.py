@@ -1,7 +1,5 @@
 """Read the snapshots of real servers with ``ovsdb-tool show-log`` after a recovery and an offline restore."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A recovery checks its copy before it stops anything, and compares copies by Raft's rules."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Follow the advice while the member that bootstrapped the cluster is down and has a damaged file."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.procedures.advice import search

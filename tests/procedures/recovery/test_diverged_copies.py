@@ -4,8 +4,6 @@ The copies diverge through outages, wiped disks, restored old disks and kicks. N
 most rows, and a recovery must start from it.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

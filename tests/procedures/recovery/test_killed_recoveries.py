@@ -3,8 +3,6 @@
 ``pytest tests/procedures/recovery/test_killed_recoveries.py`` interrupts every step. Other test runs use a sample.
 """
 
-from __future__ import annotations
-
 import shutil
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Tests for recovering data that exists on only one server or in a backup, on real and simulated servers."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

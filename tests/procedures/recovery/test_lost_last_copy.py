@@ -1,7 +1,5 @@
 """Follow the advice after the only intact sb is lost with its node, and the first member has bootstrapped a new sb."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.truth.advice import run_state

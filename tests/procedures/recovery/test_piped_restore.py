@@ -1,7 +1,5 @@
 """The printed online restore works with a real shell and a real server, although its input is a pipe."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

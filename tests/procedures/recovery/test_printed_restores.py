@@ -1,7 +1,5 @@
 """Run the commands that ovnswap prints if no server runs, or if no member has a usable database file."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

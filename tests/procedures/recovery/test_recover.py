@@ -1,7 +1,5 @@
 """Tests for recovering from quorum loss: refusals, the choice of the copy, and the resulting commands."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests for choosing the most up-to-date copy, which is not always the one with the longest log."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

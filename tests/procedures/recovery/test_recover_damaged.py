@@ -1,7 +1,5 @@
 """Tests that run the recovery of damaged files: an empty sb in the simulator, and a salvage of a real file."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from contextlib import closing

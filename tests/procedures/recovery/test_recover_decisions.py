@@ -1,7 +1,5 @@
 """Tests for the copies that a recovery decision keeps and discards, and for the rule that protects newer copies."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

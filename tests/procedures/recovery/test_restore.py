@@ -1,7 +1,5 @@
 """Tests for validating a backup file and planning its restore."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests for the file from which a resumed restore or ``recover --copy`` rebuilds a database, and for their refusals."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

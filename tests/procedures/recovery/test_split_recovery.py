@@ -1,7 +1,5 @@
 """Kill a recovery whose only nb and sb copies are on different nodes, then follow the advice of ``ovnswap status``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

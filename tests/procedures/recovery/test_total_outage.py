@@ -1,7 +1,5 @@
 """Tests that recover real servers from a total outage, using only collected output and the printed commands."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Tests that the operator can accept a database file whose check cannot finish, so that its node may stop."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

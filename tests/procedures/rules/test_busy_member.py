@@ -1,7 +1,5 @@
 """Every route reports a client port as blocked only if its server answers its own pod."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

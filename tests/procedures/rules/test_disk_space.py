@@ -1,7 +1,5 @@
 """DISK-SPACE refuses a change before it can lose quorum, but does not stop one that is safe to finish."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

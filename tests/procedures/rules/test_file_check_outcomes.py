@@ -4,8 +4,6 @@
 counterparts, and follow the advice that a route prints when it stops.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Check that a plan verifies the node labels before it restarts any pod, if the input does not show them."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Fact

@@ -4,8 +4,6 @@ With chart v2, a new pod starts only if it lists the leader of nb. The old node 
 the first pod is deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

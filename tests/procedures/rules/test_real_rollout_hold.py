@@ -3,8 +3,6 @@
 There is no kubelet, so the test marks each pod as Ready, with a time that is long enough ago for a delay of 30 s.
 """
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime, timedelta
 

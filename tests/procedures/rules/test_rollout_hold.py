@@ -1,7 +1,5 @@
 """A resumed rollout replaces only its first pod if the operator disappears, on every route."""
 
-from __future__ import annotations
-
 from contextlib import closing, nullcontext
 from dataclasses import replace
 

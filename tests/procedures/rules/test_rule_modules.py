@@ -1,7 +1,5 @@
 """Each safety rule leads to its code, and a step runs the guards that it lists."""
 
-from __future__ import annotations
-
 import pkgutil
 from dataclasses import dataclass, replace
 from importlib import import_module

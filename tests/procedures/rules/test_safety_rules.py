@@ -5,8 +5,6 @@ To add a rule, add it to ``harness/procedures/rules/catalogue.py``, and add a di
 route performs the harmful action, unless the rule is declared as not enforced there.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Check that no route deletes the ovs-ovn pod of a healthy node if the DaemonSet surges."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Check how long a removal waits for the files of an unreachable node, and that it clears those of a reachable one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """The command step in labs, scenarios, rehearsals, the gate and exports. None of them may execute the program."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

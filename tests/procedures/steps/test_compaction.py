@@ -1,7 +1,5 @@
 """Tests for the step that compacts the logs, for its place in plans, and for the advice that compacts first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the commands that copy a database out of its container through a temporary directory in /etc/ovn."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import os

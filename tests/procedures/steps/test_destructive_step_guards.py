@@ -1,7 +1,5 @@
 """Tests for the checks that a step makes immediately before it kicks a member or replaces a database file."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 

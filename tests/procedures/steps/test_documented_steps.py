@@ -1,7 +1,5 @@
 """Tests for the steps of the documented procedure."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """A run does not restart a member whose database file was damaged after the preflight checks."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Steps work with valid arguments that the guarded procedure never uses."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for the preconditions, actions and completion checks of the guarded steps."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import nullcontext

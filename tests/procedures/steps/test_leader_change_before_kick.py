@@ -1,7 +1,5 @@
 """Tests for a leader change between the precondition check and the kick."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import Database

@@ -1,7 +1,5 @@
 """A step that only a lab performs is marked as manual, and every description of a plan shows that mark."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing, suppress
 from dataclasses import MISSING, fields, replace

@@ -1,7 +1,5 @@
 """Tests for the commands that hand over the lock, on real ovn-northd processes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

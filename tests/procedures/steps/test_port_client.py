@@ -1,7 +1,5 @@
 """Tests for the transactions in which ports are deleted, against a stub of the nb server."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the command that sets ovn-remote, in a real shell with a stub for ovs-vsctl."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 

@@ -1,7 +1,5 @@
 """Tests for the way in which an online restore handles the reply to its transaction, against a stub executor."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Forecasts follow what a step does to ovn-central's Deployment, and ignore the flags that its author sets."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

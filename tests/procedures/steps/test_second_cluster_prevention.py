@@ -1,7 +1,5 @@
 """Tests of the steps that keep a node from bootstrapping a second cluster, or from serving one again."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Steps reject invalid arguments, and act on every argument that their commands contain."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Tests for reordering and deserializing steps, and for the steps that restore a backup."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.cluster import CENTRAL, Database

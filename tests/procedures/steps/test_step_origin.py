@@ -1,7 +1,5 @@
 """A step records the line of the user's code that created it."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import pickle

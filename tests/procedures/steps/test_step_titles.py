@@ -1,7 +1,5 @@
 """Step titles select a step in ``--until``, and identify one in a stored run record, also in their earlier wording."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

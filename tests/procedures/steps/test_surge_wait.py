@@ -1,7 +1,5 @@
 """Tests for the timeouts and the duration of a surging DaemonSet's rollout, in a plan and in its exported script."""
 
-from __future__ import annotations
-
 import subprocess
 from functools import partial
 

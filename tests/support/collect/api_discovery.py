@@ -1,7 +1,5 @@
 """API discovery responses, which kubectl requests before it lists any resource."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.support.api_server import ApiServer

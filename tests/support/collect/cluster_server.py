@@ -1,7 +1,5 @@
 """A fake API server backed by a simulated cluster, for testing the kube backend."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 ``kubectl exec`` runs the command locally, with fake versions of the pod's programs in PATH.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

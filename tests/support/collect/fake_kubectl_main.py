@@ -1,7 +1,5 @@
 """The ``get`` command of the fake kubectl. It writes its output to a file, which the caller caches."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

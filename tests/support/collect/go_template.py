@@ -3,8 +3,6 @@
 pasted/collect/test_real_kubectl.py compares it with the real kubectl, if that is installed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

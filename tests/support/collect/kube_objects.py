@@ -1,7 +1,5 @@
 """Kubernetes objects of a simulated cluster, with a secret in fields that collect.sh must not copy."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """The text that terminals, tickets and CI systems add around a cluster file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

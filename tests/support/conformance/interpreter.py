@@ -1,7 +1,5 @@
 """Run a script on a backend and return an outcome that is comparable between real and simulated servers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Any

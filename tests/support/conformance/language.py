@@ -4,8 +4,6 @@ Scripts are independent of the backend. They refer to servers by number, startin
 :class:`Call`. The names of the operations and their fields are stored in recordings, so do not rename them.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from dataclasses import dataclass
 from typing import Any, ClassVar, get_args

@@ -1,7 +1,5 @@
 """Find the OVS installations to test against: the host's own, and those unpacked by ci/ovs-roots.sh."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

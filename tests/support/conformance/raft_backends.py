@@ -1,7 +1,5 @@
 """Re-exports of the real and simulated Raft backends (see backends/)."""
 
-from __future__ import annotations
-
 from tests.support.conformance.backends.fake import DefaultChoices, FakeRaftBackend, SeededChoices, SyntheticNames
 from tests.support.conformance.backends.protocol import NAME, CommandReply, Names, RaftBackend
 from tests.support.conformance.backends.real import RealRaftBackend

@@ -1,7 +1,5 @@
 """Helpers that form and inspect a cluster on both ovsdb-server and the simulator."""
 
-from __future__ import annotations
-
 from harness.cluster import MemberStatus
 from tests.support.conformance.raft_backends import RaftBackend
 

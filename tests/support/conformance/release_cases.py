@@ -4,8 +4,6 @@ Each scenario runs on a real or simulated backend and returns its observations. 
 for each family. The failure corpus refers to scenarios by function name, so do not rename them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

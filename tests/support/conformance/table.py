@@ -4,8 +4,6 @@ The arguments are case names, and the default is all cases. Cases run in paralle
 The exit code is 1 if there is a mismatch.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

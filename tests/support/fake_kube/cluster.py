@@ -1,7 +1,5 @@
 """A virtual clock, choice sources and a scriptable container runtime for the fake_kube tests."""
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable

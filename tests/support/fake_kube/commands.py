@@ -1,7 +1,5 @@
 """Manifest builders and kubectl-like commands for the Kubernetes simulator."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from fake_kube.cluster import Cluster

@@ -1,7 +1,5 @@
 """A test cluster of simulated Raft servers. Server N is named sN and has the address 10.0.0.N."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -6,8 +6,6 @@ Optimizations must not change these hashes. If you change the simulator's behavi
 The names of the operation functions are part of the hashes, so do not rename them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Database files with overwritten entries or a gap. Each entry is written as (index, term, row)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from fake_raft.disk import Disk, EntryRecord

@@ -3,8 +3,6 @@
 The harness is not notified of the bug, so it must detect the bug from the servers' behavior.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A digest of a simulated run, which tests compare between processes."""
 
-from __future__ import annotations
-
 import hashlib
 
 from fake_raft import OVS_NEWEST

@@ -1,7 +1,5 @@
 """Check the verdicts on many generated procedures, and count the outcomes. Exit with code 1 if a check fails."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections import Counter

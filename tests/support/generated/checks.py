@@ -3,8 +3,6 @@
 Each check takes one state of a search, and returns a word for its outcome.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shlex

@@ -8,8 +8,6 @@ edit does not take effect at any step, so only the edited step is right.
 Run ``python -m tests.support.generated.explanations --count 30``.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 from bisect import bisect_left

@@ -3,8 +3,6 @@
 Run ``python -m tests.support.generated.forms FIRST_SEED COUNT`` to count the seeds on which the forms disagree.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import tempfile

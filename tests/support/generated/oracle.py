@@ -3,8 +3,6 @@
 It uses no statuses, views, events or invariants. It inspects every process after each event of the simulator's clock.
 """
 
-from __future__ import annotations
-
 SECOND = 1_000_000
 
 

@@ -5,8 +5,6 @@ This module has a function ``VERB_SEED`` for every seed, so that real commands c
 A search stores that selection as a recipe, and gets a name for it from :func:`register`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Write to three real servers while leaders change, disks fill up, files are compacted and the schema changes."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

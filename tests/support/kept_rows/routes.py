@@ -1,7 +1,5 @@
 """Run each of ovnswap's ways to back up or recover a member, and return the rows that a real server then serves."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

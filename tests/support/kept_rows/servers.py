@@ -1,7 +1,5 @@
 """Real ovsdb-server processes with the nb schema on loopback addresses, and a minimal JSON-RPC client for them."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -1,7 +1,5 @@
 """Faults to inject into the kind cluster during a step. The faults for the leader heal automatically."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Callable

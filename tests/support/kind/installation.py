@@ -1,7 +1,5 @@
 """The default installation for the tests on the kind cluster, and a check that its rollouts have finished."""
 
-from __future__ import annotations
-
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kind.executor import KindExecutor

@@ -1,7 +1,5 @@
 """Builds the ``Dockerfile``, and runs the workloads of ``examples/in-cluster`` in the kind cluster."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Fake external programs, and a fake of pytest-kind's cluster, for testing the kind backend without Docker."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read the Kubernetes objects of the kind cluster, so that tests can detect changes."""
 
-from __future__ import annotations
-
 from harness.executors.kind.executor import KindExecutor
 
 

@@ -4,8 +4,6 @@ The test follows a run's journal while it is written. Steps are timestamped with
 compared with client writes and faults.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Checks the end state of the kind cluster after a run in another process, with the invariants that scenarios use."""
 
-from __future__ import annotations
-
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.client_history import History
 from harness.executors.kind.executor import KindExecutor

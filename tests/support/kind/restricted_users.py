@@ -1,7 +1,5 @@
 """Creates users in the kind cluster with all or some of the permissions in ``ci/rbac.yaml``."""
 
-from __future__ import annotations
-
 import copy
 import os
 from dataclasses import dataclass

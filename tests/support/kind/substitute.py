@@ -1,7 +1,5 @@
 """Run ``ovnswap rehearse --backend kind`` with another executor in place of the kind cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

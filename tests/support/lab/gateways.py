@@ -3,8 +3,6 @@
 All of them listen on loopback. They forward only to the lab's port, whichever host the client requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

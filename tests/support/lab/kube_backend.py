@@ -1,7 +1,5 @@
 """A recovery scenario for the kube backend, shared by the tests with simulated and real servers."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

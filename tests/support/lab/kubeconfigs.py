@@ -1,7 +1,5 @@
 """Build kubeconfigs for a lab, and observe the identity with which kubectl and ovnswap use them."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

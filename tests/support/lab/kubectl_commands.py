@@ -1,7 +1,5 @@
 """Groups of kubectl commands that must work in a lab, with their expected output. Each group runs in order."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 This requires ``go``, and uses the Kubernetes version recorded in ``harness/emulator/kube/schemas.json``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -10,8 +10,6 @@ a controller process. With ``real``, these processes and the new pods use a real
 With ``lab``, they use the lab's. The script needs root, because it runs in its own network namespace.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Run ``python -m tests.support.lab.real_kubernetes`` to record its schemas for ``harness/emulator/kube/schemas.py``.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

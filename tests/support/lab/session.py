@@ -1,7 +1,5 @@
 """Helpers that start a lab and run shell commands in it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ Run ``python -m tests.support.maintenance.truth --count 2000`` to print the tota
 The truth does not use views or statuses. It reads the simulator's processes and files, and a client's writes.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

@@ -1,7 +1,5 @@
 """Helpers that alter or fail the responses of a lab's API server."""
 
-from __future__ import annotations
-
 import json
 
 from harness.executors.backend import ApiRequestError

@@ -3,8 +3,6 @@
 The lab's request handlers serve its API calls, and the lab's emulated containers run its exec commands.
 """
 
-from __future__ import annotations
-
 import copy
 import gzip
 import json

@@ -3,8 +3,6 @@
 A case interrupts a change at one point, and then follows up on it. An independent client writes all the time.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

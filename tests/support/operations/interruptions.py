@@ -4,8 +4,6 @@ A process that is killed or suspended runs no cleanup code. To simulate that, th
 the interrupted command. That command does not regain control before the callback returns.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext

@@ -6,8 +6,6 @@ Each command runs in its own process and state directory, and connects through a
 start concurrently.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -3,8 +3,6 @@
 The commands use the Kubernetes executor and its lock. ``backend_adapter`` connects the executor to the lab.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext

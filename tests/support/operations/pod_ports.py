@@ -3,8 +3,6 @@
 The pod NAME is in the namespace ``default``, and its port is ``NAME.default``. No code is shared with ovnswap's check.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Damage random lines of collected outages, and compare the advice with that for the complete input."""
 
-from __future__ import annotations
-
 import argparse
 import random
 import re

@@ -1,7 +1,5 @@
 """Determine which rows ovnswap's printed advice would discard. This checker imports nothing from ovnswap."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

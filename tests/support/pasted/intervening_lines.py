@@ -4,8 +4,6 @@
 the lines of a single entry.
 """
 
-from __future__ import annotations
-
 from tests.support.pasted.outputs import ADDRESSES, PODS
 
 PROMPTS = (

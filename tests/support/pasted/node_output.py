@@ -1,7 +1,5 @@
 """Add and remove the checksum of node-files.sh, without using the reader's code."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 

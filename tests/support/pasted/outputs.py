@@ -1,7 +1,5 @@
 """Sample kubectl and ovs-appctl output for a three-member cluster, which tests then reformat or corrupt."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """List a database directory with the real GNU and BusyBox ``ls``. Run this module to record the listings again."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

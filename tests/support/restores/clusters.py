@@ -1,7 +1,5 @@
 """A lab with application pods that ``ovnswap`` commands reach through ``--backend kube``."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """One restore or recovery with random disturbances, after which an operator follows the printed advice."""
 
-from __future__ import annotations
-
 import random
 import re
 from contextlib import nullcontext

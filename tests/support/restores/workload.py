@@ -1,7 +1,5 @@
 """Pods that come and go during a restore, and the checks of their ports. No code is shared with ovnswap's checks."""
 
-from __future__ import annotations
-
 import itertools
 
 from harness.cluster import DATABASES

@@ -3,8 +3,6 @@
 Harm is detected from the simulator's own state, so the verdict shares no code with the checks under test.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The simulated operators are careless. They stop only if the route tells them to,
 check a condition that the route states in prose.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Run a script in the built-in shell or in real bash, each time in an empty directory."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -7,8 +7,6 @@ The scripts are harmless and deterministic. They write only files in the working
 are bounded, and each command in a pipeline reads all its input, so that no writer gets SIGPIPE.
 """
 
-from __future__ import annotations
-
 import re
 from random import Random
 

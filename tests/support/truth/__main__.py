@@ -8,8 +8,6 @@ without its command is not a false finding, because the input does not show whic
 Pass COUNT to run that many situations and print a summary table, or ``show NUMBER`` to print one situation in full.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

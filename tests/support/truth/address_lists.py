@@ -1,7 +1,5 @@
 """Decide whether a client's OVN_DB_IPS is acceptable by enumerating failures, without ovnswap's own rule."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 

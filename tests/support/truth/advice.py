@@ -25,8 +25,6 @@ operator does nothing.
 The exit code is 1 if there is damage, or an outcome other than healthy and no-copy.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import random

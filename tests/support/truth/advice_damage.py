@@ -1,7 +1,5 @@
 """Find the damage that a cluster suffers while an operator follows advice. The checks read the true state."""
 
-from __future__ import annotations
-
 import re
 
 from harness.cluster import DATABASES, Database

@@ -5,8 +5,6 @@ alternatives, the operator takes the first feasible one. A command that had no e
 changes.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Run one case of a search that follows the advice of ``ovnswap status``."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A write client that uses the address list of kube-ovn-controller, and none of ovnswap's diagnosis."""
 
-from __future__ import annotations
-
 from harness.cluster import Database
 from tests.support.truth.lab import Lab
 

@@ -1,7 +1,5 @@
 """Evaluate ovnswap's findings and plan for one situation against the true state of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 

@@ -3,8 +3,6 @@
 Each function reproduces the real cause of the problem, such as a lost disk, and then lets simulated time pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 An unsupported command raises :class:`Unknown`, so that a test cannot pass by skipping a command that ovnswap printed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Run the ovnswap CLI against a simulated cluster, using the executor for real clusters."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Find the shell commands in the output of ``ovnswap explain``."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Record the random choices of a fault, so that a stored state does not depend on the generator that found it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import Any

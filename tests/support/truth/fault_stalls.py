@@ -4,8 +4,6 @@ A run may stall for :data:`MARGIN` seconds longer than the idle cluster. :func:`
 any longer stall, with the facts that identify its cause. ``tests/known_failures.toml`` lists the explained causes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import closing
 from dataclasses import replace

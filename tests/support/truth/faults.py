@@ -1,7 +1,5 @@
 """Faults and operator mistakes that the advice tests inject before they run ``ovnswap status``."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A simulated cluster with a realistic age and with hooks for monitoring it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Faults that stop the databases on every member at once, for the advice tests."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 

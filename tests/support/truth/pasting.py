@@ -1,7 +1,5 @@
 """Generate the text that an operator might paste: a random selection of command output, with altered formatting."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ comments. After each step, the operator waits for the step to complete. A timeou
 any loss of quorum.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

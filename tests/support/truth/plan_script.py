@@ -1,7 +1,5 @@
 """Run the script of a plan in a real shell against a simulated cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.cluster import health

@@ -1,7 +1,5 @@
 """Helpers for tests that take a command from ovnswap's output and run it on a simulated cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

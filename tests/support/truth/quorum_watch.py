@@ -1,7 +1,5 @@
 """Record each loss of quorum while an operator follows advice. The watch reads the simulator's true state."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, Database, health

@@ -1,16 +1,12 @@
 """Named random choices, which come from a seed or from the stored state of a search."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from ci.searches.choices import StateDoesNotLoad, name_options
 from ci.searches.state import SearchCase
 from harness.tape import Tape
-
-T = TypeVar("T")
 
 
 class RandomChoices:
@@ -26,10 +22,10 @@ class RandomChoices:
         self._prefix = prefix
         self._uses: Counter[str] = Counter()
 
-    def choice(self, name: str, among: Sequence[T]) -> T:
+    def choice[T](self, name: str, among: Sequence[T]) -> T:
         return self._keep_option(name, among, self._tape.choose(name, len(among)))
 
-    def sample(self, name: str, among: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, name: str, among: Sequence[T], count: int) -> list[T]:
         """Return up to ``count`` distinct items in random order."""
         return [self._keep_option(name, among, position) for position in self._sample_positions(name, among, count)]
 
@@ -44,21 +40,21 @@ class RandomChoices:
     def number(self, name: str, low: int, high: int) -> int:
         return self._keep(name, low + self._tape.choose(name, high - low + 1))
 
-    def choose_by_position(self, name: str, among: Sequence[T]) -> T:
+    def choose_by_position[T](self, name: str, among: Sequence[T]) -> T:
         """Choose among options that depend on the simulator's timing, such as the followers. Store the position."""
         return among[self._keep(name, self._tape.choose(name, len(among))) % len(among)]
 
-    def shuffle(self, name: str, among: Sequence[T]) -> list[T]:
+    def shuffle[T](self, name: str, among: Sequence[T]) -> list[T]:
         """Return the items in random order. The order is not stored, so use this only for formatting."""
         return [among[position] for position in self._sample_positions(name, among, len(among))]
 
-    def _sample_positions(self, name: str, among: Sequence[T], count: int) -> list[int]:
+    def _sample_positions[T](self, name: str, among: Sequence[T], count: int) -> list[int]:
         left, selected = list(range(len(among))), []
         while left and len(selected) < count:
             selected.append(left.pop(self._tape.choose(name, len(left))))
         return selected
 
-    def _keep_option(self, name: str, among: Sequence[T], position: int) -> T:
+    def _keep_option[T](self, name: str, among: Sequence[T], position: int) -> T:
         if self.search is None:
             return among[position]
         names = name_options(among)

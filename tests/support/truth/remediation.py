@@ -4,8 +4,6 @@ The operator runs the finding's commands or the plan that it suggests. Manual fi
 repairing the network, are simulated by ending the injected faults.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The instructions are read from the text that an operator gets. The result is read from the simulator's own state.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass, replace

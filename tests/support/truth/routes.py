@@ -9,8 +9,6 @@ damage is read from the simulated servers, without ovnswap's properties. A route
 The exit code is 1 if a route loses acknowledged rows, or if a fault-free run stops, loses quorum or stalls too long.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -1,7 +1,5 @@
 """Generate situations: random clusters that are healthy, have a problem, or are in the middle of a change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace

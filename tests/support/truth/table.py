@@ -1,7 +1,5 @@
 """Run many situations, and count the reported, missed and false findings and the results of the plans."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from concurrent.futures import ProcessPoolExecutor

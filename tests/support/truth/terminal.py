@@ -4,8 +4,6 @@ Both commands are stub scripts that send their arguments through a named pipe to
 runs them on the lab. Simulated time advances only during these calls.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,7 +1,5 @@
 """A terminal whose kubectl can reach two simulated clusters, and selects one through the kubeconfig."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path

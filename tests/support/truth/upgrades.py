@@ -1,7 +1,5 @@
 """Releases with known bugs and unfinished upgrades, for the advice tests."""
 
-from __future__ import annotations
-
 import random
 
 from tests.support.truth.console import run_command

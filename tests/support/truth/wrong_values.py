@@ -1,7 +1,5 @@
 """Faults that write a well-formed but wrong value to a Kubernetes object, for the advice tests."""
 
-from __future__ import annotations
-
 import random
 
 from harness.cluster import CENTRAL, ClusterView

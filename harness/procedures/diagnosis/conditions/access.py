@@ -4,8 +4,6 @@ The state of such a server is unknown, which is different from being unresponsiv
 the advice, and never decides a verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A client's OVN_DB_IPS can lack the servers that it needs, a member's client port
 may not run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import (

@@ -1,7 +1,5 @@
 """Conditions for unsupported installation modes of ovn-central, and for OVS releases with known bugs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Conditions for faults that only logs, container terminations or certificates show, while Raft may look healthy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Conditions for members whose node has a new address, is deleted or down, or cannot run their pod."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement

@@ -1,7 +1,5 @@
 """Conditions for servers that run outside the cluster or are still joining it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Find the cause of a total outage in the logs, the files or the addresses, and suggest the matching fix."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

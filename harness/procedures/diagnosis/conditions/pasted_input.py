@@ -1,7 +1,5 @@
 """Conditions for input that is outdated, unrecognized or incomplete, or that ``collect.sh`` did not finish."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, Database, Remark, health

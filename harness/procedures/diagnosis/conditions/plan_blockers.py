@@ -1,7 +1,5 @@
 """Conditions that reuse the preflight checks in :mod:`harness.procedures.diagnosis.plan_checks`, with the same IDs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

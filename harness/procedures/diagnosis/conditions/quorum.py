@@ -1,7 +1,5 @@
 """Conditions for a missing or unlisted leader, lost or endangered quorum, and broken connections between servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum

@@ -7,8 +7,6 @@ The fixes of the other findings trust NODE_IPS, so they would make a removed nod
 the result of the change instead. Its kubectl commands do not modify database files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

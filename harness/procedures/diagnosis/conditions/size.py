@@ -1,7 +1,5 @@
 """Conditions for databases that have outgrown the election timer, ovn-northd's probe interval or the memory limit."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator

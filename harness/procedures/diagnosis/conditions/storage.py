@@ -3,8 +3,6 @@
 The conditions for free space belong to the safety rule DISK-SPACE.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Conditions for damaged files of running servers, and for problems of clients, ovn-northd and leader labels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

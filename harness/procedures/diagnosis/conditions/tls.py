@@ -1,7 +1,5 @@
 """Conditions for running servers that cannot connect to each other because of TLS."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, installers

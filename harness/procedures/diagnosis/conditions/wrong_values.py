@@ -1,7 +1,5 @@
 """Conditions for values that are well-formed, but wrong or in conflict with each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, Pod, health

@@ -1,7 +1,5 @@
 """Convert a cluster view to the initial state of the order search."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 

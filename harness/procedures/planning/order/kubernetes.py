@@ -3,8 +3,6 @@
 fake_kube/README.md has the sources for the order of pod deletions, rollouts and the start script.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

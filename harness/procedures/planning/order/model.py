@@ -6,8 +6,6 @@ A node is an index. ``a & b`` is the intersection of two sets, ``a | b`` is thei
 that are in only one of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """List the commands that are possible in a state of the model, each with its result and its cost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.procedures.planning.order import kubernetes

@@ -4,8 +4,6 @@ The costs only compare orders that succeed. These rules also keep the cluster sa
 another choice than the model, or if the run stops between two commands.
 """
 
-from __future__ import annotations
-
 from harness.procedures.planning.order import kubernetes
 from harness.procedures.planning.order.model import (
     KICKS,

@@ -8,8 +8,6 @@ Backups, status checks, file cleanup and ovn-controller's addresses are omitted,
 order. Leaders are omitted too, because a server transfers leadership before it is stopped.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.procedures.planning.order import moves, rules

@@ -1,7 +1,5 @@
 """Choose the order of commands for a cluster view, and convert that order to plan steps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Simulated operators who follow an exported script or runbook. They make no check that the text does not contain."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from abc import ABC, abstractmethod

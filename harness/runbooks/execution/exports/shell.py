@@ -3,8 +3,6 @@
 Each command that changes the cluster is described as an executor call, so that properties and faults apply to it.
 """
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re
@@ -41,7 +39,7 @@ _INSTALLATION_ID = "02:5a:00"
 """The ID that the simulated database and its backup report, because an operator compares them before a restore."""
 _CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovsdb-client", "mv", "rm")
 
-Change = tuple[str, tuple[object, ...]]
+type Change = tuple[str, tuple[object, ...]]
 """The name of the executor method that has the same effect as a command, and its arguments."""
 _KINDS = {"deploy": "Deployment", "deployment": "Deployment", "ds": "DaemonSet", "daemonset": "DaemonSet"}
 

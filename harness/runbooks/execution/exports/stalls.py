@@ -1,7 +1,5 @@
 """Measure the write stall that printed commands may promise, by executing their text in the simulator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import lru_cache
 

@@ -3,8 +3,6 @@
 The nodes, addresses and server IDs in the text are replaced with those of the lab.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The fake_raft backend. It can reuse the IDs and addresses of a real run, so that the outputs compare directly."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from collections.abc import Callable

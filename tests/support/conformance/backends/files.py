@@ -1,7 +1,5 @@
 """An equivalent of ``ovsdb-tool check-cluster`` for the files of simulated servers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

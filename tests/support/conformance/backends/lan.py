@@ -1,7 +1,5 @@
 """Networks for real servers: one namespace per server with packet filters (requires root), or loopback."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 Servers are identified by number. Each Create or Join starts a new incarnation ("life") with a new server ID.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The real backend: ovsdb-server processes that keep all their files in one directory."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import signal

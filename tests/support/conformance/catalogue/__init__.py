@@ -3,8 +3,6 @@
 Case names are keys in the recordings and in the failure corpus, so do not rename them.
 """
 
-from __future__ import annotations
-
 from tests.support.conformance.catalogue import join, kick, overlap, partition, restart, samples, subtle, upstream
 from tests.support.conformance.catalogue.case import FAMILIES, Case, ExpectedReply, expect, ignore_reply
 

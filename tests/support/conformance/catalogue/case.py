@@ -1,7 +1,5 @@
 """The definition of a conformance case: a script, its source and the expected replies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Compare the real and simulated outcomes of a case with each other and with the expected replies."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass

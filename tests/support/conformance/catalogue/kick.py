@@ -1,7 +1,5 @@
 """Conformance cases for ``cluster/kick`` and ``cluster/leave`` (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance.catalogue.case import LASTING, Case, expect, ignore_reply
 from tests.support.conformance.interpreter import formation_steps
 from tests.support.conformance.language import Join, Kick, Kill, Leave, Look, Read, Run, Start, Until, Wait, Write

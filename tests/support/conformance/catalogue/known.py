@@ -1,7 +1,5 @@
 """Known differences between the simulator and real servers. List only differences that cannot be fixed."""
 
-from __future__ import annotations
-
 KNOWN_RATE_DIFFERENCES: dict[tuple[str, str], str] = {
     ("isolated_follower", "3.5"): (
         "a reconnecting follower deposes a healthy leader in 1 of 30 real runs, but in about 24 of 100 simulated "

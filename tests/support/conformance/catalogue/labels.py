@@ -1,7 +1,5 @@
 """The behaviors that the catalogue must cover, and functions that find the cases for each of them."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.conformance.catalogue import CASES

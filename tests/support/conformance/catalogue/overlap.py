@@ -1,7 +1,5 @@
 """A case in which overlapping membership changes lose acknowledged writes (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import Case, Step, expect, ignore_reply
 from tests.support.conformance.interpreter import formation_steps

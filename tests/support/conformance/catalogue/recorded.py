@@ -4,8 +4,6 @@
 (see ci/ovs-roots.sh). An outcome is saved only if the case allows it and the simulator can reproduce it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Conformance cases for restarts, stale or empty files, and a second bootstrap (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import LASTING, Case, expect
 from tests.support.conformance.interpreter import formation_steps

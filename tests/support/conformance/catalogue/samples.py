@@ -1,7 +1,5 @@
 """Conformance cases that reproduce statuses captured from real servers (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import LASTING, Case, expect, ignore_reply
 from tests.support.conformance.interpreter import formation_steps

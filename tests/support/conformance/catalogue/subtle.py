@@ -1,7 +1,5 @@
 """Cases for the subtle behaviors in ``labels.py`` that no other case covers (see fake_raft/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import LASTING, Case, expect
 from tests.support.conformance.interpreter import formation_steps

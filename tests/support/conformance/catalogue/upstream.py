@@ -3,8 +3,6 @@
 Each case's source gives line numbers in OVS's tests/ovsdb-cluster.at.
 """
 
-from __future__ import annotations
-
 from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import LASTING, Case, Step, expect, ignore_reply
 from tests.support.conformance.interpreter import formation_steps

@@ -1,7 +1,5 @@
 """A temporary directory and real backend for running one case."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Iterator, Sequence

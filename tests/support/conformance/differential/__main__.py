@@ -12,8 +12,6 @@ Environment variables:
 * RECORDS: the directory in which to record the real runs.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@ Each attempt reuses a prefix of the best sequence of choices so far and randomiz
 resolve several races one at a time.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Regression scripts, stored as JSON, on which the simulator once differed from real servers."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generate random scripts that form a cluster and then apply operator actions and faults."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """JSON recordings of random scripts on real servers, for checking the simulator without servers."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

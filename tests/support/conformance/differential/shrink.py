@@ -1,7 +1,5 @@
 """Shrink a failing script by removing operations and waits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from tests.support.conformance.language import Create, Join, Script, Until, Wait

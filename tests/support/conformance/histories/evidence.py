@@ -1,7 +1,5 @@
 """The events of a recorded run. Each server ID has ordered lists of file events, replies and log lines."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parse a real clustered OVSDB file into fake_raft records (see ovsdb(5) and fake_raft/README.md)."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -3,8 +3,6 @@
 The clock does not advance, and all servers are connected. A lost message is modelled by never delivering it.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A backend wrapper that records a history while a script runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -8,8 +8,6 @@ Messages may be delayed, lost, reordered or split, so histories from an unreliab
 is allowed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

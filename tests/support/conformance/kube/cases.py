@@ -7,8 +7,6 @@ since Kubernetes 1.22, it is random among pods of similar age, and a case must f
 The function names and result keys are stored in the recording, so do not rename them.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The fake_kube backend for the Kubernetes conformance cases. It runs in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The kind backend for the Kubernetes conformance cases. It uses its own namespace, node label and workload."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 import uuid

@@ -3,8 +3,6 @@
 The faults target node D, which does not run etcd, so the control plane is unaffected.
 """
 
-from __future__ import annotations
-
 from fake_kube.profile import kubernetes_profile
 from tests.support.conformance.kube.cases import SLACK, case, create_ready_workload, watch_max_unavailable
 from tests.support.conformance.kube.protocol import (

@@ -5,8 +5,6 @@ one pod per host, all taints tolerated and no surge. Each pod has one container,
 node. Times are in cluster seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Protocol

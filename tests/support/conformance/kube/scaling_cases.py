@@ -1,7 +1,5 @@
 """Kubernetes conformance cases for rollbacks, scaling during a rollout, and surge (see fake_kube/README.md)."""
 
-from __future__ import annotations
-
 from tests.support.conformance.kube.cases import (
     SLACK,
     case,

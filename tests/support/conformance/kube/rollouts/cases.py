@@ -3,8 +3,6 @@
 Each case yields actions, and asserts on the state that follows them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from fake_kube.objects import Tolerance

@@ -1,7 +1,5 @@
 """Generate rollouts during which nodes fail, return, and are cordoned, unlabeled or deleted."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import partial

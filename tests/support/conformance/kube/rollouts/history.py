@@ -1,7 +1,5 @@
 """The actions and observed states of one workload, which has its own namespace and nodes."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

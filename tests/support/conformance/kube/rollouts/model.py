@@ -1,7 +1,5 @@
 """Check whether fake_kube can reproduce a real history, by searching the choices that Kubernetes leaves open."""
 
-from __future__ import annotations
-
 import operator
 from collections import deque
 from collections.abc import Callable

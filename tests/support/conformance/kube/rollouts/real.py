@@ -1,7 +1,5 @@
 """Run scripts on a real API server, controller manager and scheduler. All scripts advance together."""
 
-from __future__ import annotations
-
 import json
 import re
 import time
