@@ -1,6 +1,7 @@
 """An operator's changes to the cluster, the servers that they remove or stop, and how one execution of a plan ended."""
 
 from dataclasses import dataclass
+from typing import override
 
 from harness.cluster import CENTRAL, ClusterView, Database, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of
@@ -40,6 +41,7 @@ class OperatorAction:
     def database(self) -> Database | None:
         return self.arguments[0] if self.arguments and isinstance(self.arguments[0], Database) else None
 
+    @override
     def __str__(self) -> str:
         texts = [
             ", ".join(map(str, argument)) if isinstance(argument, tuple) else str(argument)

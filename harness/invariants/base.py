@@ -9,7 +9,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, IntEnum, auto
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, override
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.client_history import History
@@ -99,6 +99,7 @@ class Violation:
     mismatched_hosts: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
     """The addresses that are in only one of an observed list and the expected list."""
 
+    @override
     def __str__(self) -> str:
         when = f"{self.at:.0f} s: " if self.at is not None else ""
         return f"{self.invariant}: {when}{self.text}"
@@ -113,6 +114,7 @@ class RunNote:
     exempted: Violation | None = None
     """The violation that ``text`` quotes and attributes to a node that was left broken."""
 
+    @override
     def __str__(self) -> str:
         return self.text
 

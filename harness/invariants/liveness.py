@@ -4,7 +4,7 @@ They include that clients can write, and that Kube-OVN's other workloads still u
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Workload, health
 from harness.cluster.addresses import host_of
@@ -51,6 +51,7 @@ class Converged(Invariant):
     source = "TigerBeetle VOPR (liveness on a core)"
     grade = Grade.ORDER
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = [found for database in DATABASES for found in _convergence_problems(end.view, database)]
         problems += describe_blocked_ports(end.view, end.port_probes)
@@ -120,12 +121,15 @@ class Terminates(Invariant):
     source = "ovnswap's own requirement"
     grade = Grade.ORDER
 
+    @override
     def begin(self) -> None:
         self._last: Ending | None = None
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         self._last = ending
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         last = self._last
         if last is None or last.how == "done":
@@ -153,9 +157,11 @@ class MembershipChangesFinish(Invariant):
     source = "OVS af5a99737, 5b9feacfc, 9d15da43b; kube-ovn #6907"
     grade = Grade.ORDER
 
+    @override
     def begin(self) -> None:
         self._since: dict[tuple[Database, str, str], float] = {}
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         before, self._since = self._since, {}
         for database in DATABASES:
@@ -172,6 +178,7 @@ class MembershipChangesFinish(Invariant):
                         text = f"{database} server on {node} has been {change} for over ten minutes"
                         self.report_violation(text, database, symptom=Symptom.on(f"slow {kind}", node, host))
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         return [
             Violation(
@@ -206,6 +213,7 @@ class WorkloadsServe(Invariant):
     source = "ovnswap's own requirement"
     grade = Grade.ORDER
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         if end.before is None:
             return

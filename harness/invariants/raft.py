@@ -1,6 +1,7 @@
 """Raft's safety properties, which must hold regardless of the operator's actions."""
 
 from collections.abc import Iterable
+from typing import override
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.health import majority
@@ -27,13 +28,16 @@ class ElectionSafety(Invariant):
     source = "Raft, figure 3.2 (Election Safety); ovsdb-tool check-cluster"
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._first_leaders: dict[tuple[Database, str | None, int], str] = {}
 
+    @override
     def on_leader(self, server: ServerHistory, term: int, sid: str, known: str) -> None:
         if known != sid:
             self._report_two_leaders(server.database, term, known, sid)
 
+    @override
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
             for status in (
@@ -61,16 +65,20 @@ class OneVote(Invariant):
     source = "Raft, figure 3.2 (RequestVote); ovsdb-tool check-cluster (RAFT_REC_VOTE)"
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._first_votes: dict[tuple[Database, str, int], str] = {}
 
+    @override
     def on_vote(self, server: ServerHistory, term: int, vote: str) -> None:
         self._check_vote(server.database, server.source.node, server.sid, term, vote)
 
+    @override
     def on_stop(self, server: ServerHistory, lost_votes: tuple[tuple[int, str], ...]) -> None:
         for term, _ in lost_votes:
             self._first_votes.pop((server.database, server.sid, term), None)
 
+    @override
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
             for node, status in view.statuses(database):
@@ -102,6 +110,7 @@ class LogMatching(Invariant):
     source = "Raft, figure 3.2 (Log Matching); etcd and CCF: LogMatchingInv; ovsdb-tool check-cluster"
     damage = Damage.DATA
 
+    @override
     def on_append(self, server: ServerHistory, index: int, term: int, data: str | None, before: int) -> None:
         known = server.raft.entries[index, term]
         if known != (before, data):
@@ -124,6 +133,7 @@ class LeaderAppendOnly(Invariant):
     source = 'Raft, figure 3.2 (Leader Append-Only); check-cluster "truncates log while server is leader"'
     damage = Damage.DATA
 
+    @override
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if server.leads == server.term != 0:
             self.report_server_violation(
@@ -143,6 +153,7 @@ class LeaderCompleteness(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def on_lead(self, server: ServerHistory, term: int) -> None:
         committed = server.raft.committed
         index = server.raft.last
@@ -152,6 +163,7 @@ class LeaderCompleteness(Invariant):
         if entry_term is not None and not server.has_entry(index, entry_term):
             self._report_missing_entry(server, term, index, entry_term)
 
+    @override
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         raft = server.raft
         if server.leads != server.term or raft.led <= server.term or index <= raft.last:
@@ -187,10 +199,12 @@ class StateMachineSafety(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def on_conflict(self, server: ServerHistory, index: int, term: int, known: int) -> None:
         text = f"committed entry {index} with term {term}, but another server committed term {known}"
         self.report_server_violation(server, text)
 
+    @override
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if index <= server.commit:
             self.report_server_violation(
@@ -209,6 +223,7 @@ class QuorumLog(Invariant):
     source = "CCF and etcd: QuorumLogInv, at the moment of commitment"
     damage = Damage.DATA
 
+    @override
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         if server.leads != server.term or index <= server.raft.last or not self.context.ordered:
             return
@@ -243,6 +258,7 @@ class UpToDateVote(Invariant):
     source = "CCF: MoreUpToDateCorrect, for candidates; Raft 3.6.1"
     damage = Damage.DATA
 
+    @override
     def on_vote(self, server: ServerHistory, term: int, vote: str) -> None:
         candidate = self.context.chronicle.replicas.get((server.database, vote))
         if candidate is None or candidate is server or candidate.raft is not server.raft or not self.context.ordered:
@@ -272,13 +288,16 @@ class MonotonicTermAndCommit(Invariant):
     source = 'Raft, figure 3.2; CCF: MonotonicTermProp; check-cluster "regresses commit index"'
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._terms: dict[tuple[Database, str], int] = {}
 
+    @override
     def on_term(self, server: ServerHistory, term: int) -> None:
         if term < server.term and server.source.node not in self.context.forgetful:
             self.report_server_violation(server, f"decreased its term from {server.term} to {term}")
 
+    @override
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         if server.source.node in self.context.forgetful:
             return
@@ -287,6 +306,7 @@ class MonotonicTermAndCommit(Invariant):
         elif index >= server.end:
             self.report_server_violation(server, f"has commit index {index}, but its log ends at {server.end - 1}")
 
+    @override
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
@@ -301,6 +321,7 @@ class MonotonicTermAndCommit(Invariant):
                 server, f"restarted with commit index {server.commit}, below the previous {last.commit}"
             )
 
+    @override
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
             for node, status in view.statuses(database):
@@ -332,10 +353,12 @@ class NoLostWrite(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def begin(self) -> None:
         self._staged_backups: set[object] = set()
         """The names of the files from which a bootstrap restores a backup."""
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         """Exempt the writes that restoring a backup discards on purpose.
 
@@ -348,6 +371,7 @@ class NoLostWrite(Invariant):
             databases = DATABASES if act.database is Database.NB else (Database.SB,)
             self.context.restored.update(dict.fromkeys(databases, act.at + RESTORE_SECONDS))
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         if end.history is None:
             return [Violation(self.id, "there is no client history to check", symptom=Symptom("no history"))]
@@ -393,6 +417,7 @@ class MonotonicReads(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def at_end(self, end: EndState) -> Iterable[str]:
         regressions = end.history.regressions if end.history is not None else ()
         for database in DATABASES:
@@ -420,6 +445,7 @@ class IndependentDatabases(Invariant):
     grade = Grade.ORDER
     damage = Damage.DATA
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         if ending.how != "done":
             return

@@ -1,6 +1,7 @@
 """Raft's safety properties for membership changes, server IDs and cluster IDs. :mod:`.raft` lists them."""
 
 from collections.abc import Iterable, Mapping
+from typing import override
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.health import majority
@@ -23,19 +24,23 @@ class OnePendingConfiguration(Invariant):
     source = "Raft 4.1; raft.c, raft_has_uncommitted_configuration"
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._awaiting_commit: dict[tuple[Database, str], tuple[int, int]] = {}
 
+    @override
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
         if server.leads == server.term and server.configuration_index > server.commit:
             self._awaiting_commit[server.database, server.sid] = (index, server.configuration_index)
 
+    @override
     def on_append(self, server: ServerHistory, index: int, term: int, data: str | None, before: int) -> None:
         if self._awaiting_commit:
             self._check_previous_committed(server, 0)
 
+    @override
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         if self._awaiting_commit:
             self._check_previous_committed(server, index)
@@ -58,6 +63,7 @@ class OwnTermCommitted(Invariant):
     statement = "A membership change is sent only to a leader that has committed an entry of its own term."
     source = "Ongaro 2015, raft-dev: bug in single-server membership changes; etcd: pendingConfIndex"
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if act.what != "kick" or not act.is_own or act.database is None or not self.context.gated:
             return
@@ -78,13 +84,16 @@ class QuorumOverlap(Invariant):
     source = "Raft 4.1 (safety of single-server changes)"
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._deferred: dict[tuple[Database, str], Mapping[str, str]] = {}
 
+    @override
     def on_lead(self, server: ServerHistory, term: int) -> None:
         if server.raft.settled_term < term:
             self._check_overlap(server, server.servers)
 
+    @override
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
@@ -99,6 +108,7 @@ class QuorumOverlap(Invariant):
         else:
             self._check_overlap(server, servers)
 
+    @override
     def on_settle(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
@@ -129,6 +139,7 @@ class ChangeSize(Invariant):
     source = "Raft 4.1 (single-server changes)"
     damage = Damage.DATA
 
+    @override
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
@@ -151,10 +162,12 @@ class FreshIds(Invariant):
     source = 'ovsdb(7): "Once a server leaves a cluster, it may never rejoin it"'
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._configured: dict[str | None, frozenset[tuple[str, str]]] = {}
         self._removed: dict[str | None, set[tuple[str, str]]] = {}
 
+    @override
     def on_settle(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
@@ -162,6 +175,7 @@ class FreshIds(Invariant):
             if sid not in before and sid in server.raft.gone:
                 self._report_reuse(server.database, sid, address)
 
+    @override
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
             pair = view.leader(database)
@@ -193,14 +207,17 @@ class OneClusterId(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def begin(self) -> None:
         self._bootstrapped: set[Database] = set()
         """The databases that the operator has bootstrapped from a copy (ovsdb(7), permanent loss of a quorum)."""
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if act.what == "found_cluster" and act.is_own and act.database is not None:
             self._bootstrapped.add(act.database)
 
+    @override
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
@@ -210,6 +227,7 @@ class OneClusterId(Invariant):
             text = f"changed its cluster ID from {last.raft.cid} to {server.raft.cid}"
             self.report_server_violation(server, text, Symptom("changed cluster ID"))
 
+    @override
     def on_found(self, server: ServerHistory, first: bool) -> None:
         others = [o for o in self.context.chronicle.replicas.values() if o.raft.cid not in self.context.strangers]
         cluster = server.raft
@@ -220,12 +238,14 @@ class OneClusterId(Invariant):
             text = f"{server.database} has {len(ids)} cluster ids: {', '.join(ids)}"
             self.report_violation(text, server.database)
 
+    @override
     def on_status(self, view: ClusterView) -> None:
         # A recovery stops all servers before its first bootstrap, so a discarded cluster must not run after that.
         discarded = frozenset[str]() if self._bootstrapped else self.context.discarded
         for text in cluster_id_conflicts(view, self.context.strangers | discarded):
             self.report_violation(text)
 
+    @override
     def at_end(self, end: EndState) -> Iterable[str]:
         return cluster_id_conflicts(end.view)
 
@@ -251,10 +271,12 @@ class OneBootstrap(Invariant):
     source = "ovsdb(7), recovering from permanent loss of a quorum, step 1"
     damage = Damage.DATA
 
+    @override
     def begin(self) -> None:
         self._bootstrapped: set[Database] = set()
         """The databases that the operator has bootstrapped from a copy."""
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         """Report a bootstrap that starts while a server of the same database is still running.
 
@@ -268,6 +290,7 @@ class OneBootstrap(Invariant):
             text = f"{act.database} was bootstrapped again while it ran on {running[0]}"
             self.report_violation(text, act.database, symptom=Symptom("bootstrap by operator"))
 
+    @override
     def on_found(self, server: ServerHistory, first: bool) -> None:
         existed_before_run = server.raft.cid in self.context.strangers | self.context.discarded
         if first or server.database in self._bootstrapped or existed_before_run:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from typing import override
 
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.invariants.raft_history import ServerHistory
@@ -53,10 +54,12 @@ class ModelValidity(Invariant):
     source = "CCF: trace validation; etcd-io/raft #113; ovsdb-tool(1), check-cluster"
     grade = Grade.RUN
 
+    @override
     def on_strange(self, server: ServerHistory, text: str) -> None:
         if server.source.node not in self.context.forgetful:  # A full disk leaves gaps in a file.
             self.report_violation(f"{server.display_name}: {text}", server.database, once=server.display_name)
 
+    @override
     def at_end(self, end: EndState) -> Iterable[str]:
         already_reported = self.context.broken_raft
         return [
@@ -74,6 +77,7 @@ class FaultEffect(Invariant):
     source = "freenet #4727 (tests passed because their faults had no effect)"
     grade = Grade.RUN
 
+    @override
     def at_end(self, end: EndState) -> Iterable[str]:
         effects = self.context.fault_effects
         return ["the fault had no effect"] if effects and not any(effects) else self.context.ineffective_requests

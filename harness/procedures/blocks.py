@@ -8,6 +8,7 @@ gets the same order search and preflight checks, and can be planned again from a
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
+from typing import override
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.procedures import guarded, steps
@@ -30,6 +31,7 @@ class Phase(Enum):
     CLIENTS = "update_clients"
     FINISH = "finish"
 
+    @override
     def __str__(self) -> str:
         return f"{self.value}()"
 

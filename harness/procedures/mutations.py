@@ -8,7 +8,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
-from typing import Any, cast
+from typing import Any, cast, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
@@ -61,10 +61,12 @@ class _LeaderOnlyWrapper(_SkippingWrapper):
     def __init__(self, step: Step) -> None:
         super().__init__(step, checks=True, waits=True)
 
+    @override
     def blocked(self, view: ClusterView) -> Any:
         problem = self._step.blocked(view)
         return None if problem is not None and not problem.fatal and self._do_leaders_agree(view) else problem
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         waiting = self._step.pending(view)
         return None if waiting is not None and self._do_leaders_agree(view) else waiting

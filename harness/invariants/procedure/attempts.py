@@ -1,6 +1,7 @@
 """The properties of a command's attempts: a rerun is safe, and a success has changed something."""
 
 from collections.abc import Iterable
+from typing import override
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
@@ -19,16 +20,19 @@ class Resumable(Invariant):
     source = "ovnswap's own requirement: commands are idempotent"
     grade = Grade.ORDER
 
+    @override
     def begin(self) -> None:
         self._was_interrupted = False
         self._last = ""
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         if self._last == "done" and ending.acts:
             self.report_violation(f"rerunning the completed command changed the cluster (changes: {ending.acts})")
         self._was_interrupted = self._was_interrupted or ending.how == "died"
         self._last = ending.how
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         if self._was_interrupted and self._last not in ("done", "refused"):
             text = f"rerunning the command did not finish the interrupted run (outcome: {self._last})"
@@ -44,12 +48,14 @@ class NotVacuous(Invariant):
     source = 'CCF: DebugInv*; stateright and Antithesis: "sometimes"'
     grade = Grade.RUN
 
+    @override
     def begin(self) -> None:
         self._action_count = 0
         self._kicked_by_others: set[tuple[Database, str]] = set()
         self._added_by_others: set[str] = set()
         self._last: Ending | None = None
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         """Track other actors that kick a member or add an address to NODE_IPS."""
         if act.is_own:
@@ -59,10 +65,12 @@ class NotVacuous(Invariant):
         elif act.what == "set_env" and act.arguments[1:3] == ("ovn-central", "NODE_IPS"):
             self._added_by_others.update(split_list(str(act.arguments[3])))
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         self._action_count += ending.acts
         self._last = ending
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         last, before = self._last, end.before
         if last is None or last.how != "done" or before is None or not (last.leaves or last.comes):

@@ -1,6 +1,7 @@
 """The properties that limit when a procedure may delete database files and nodes."""
 
 from collections.abc import Iterable
+from typing import override
 
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.addresses import host_of
@@ -30,14 +31,17 @@ class FilesAfterRemoval(Invariant):
     describes_effects = True
     end_grade = Grade.ORDER
 
+    @override
     def begin(self) -> None:
         self._cleared: dict[str, float] = {}
         self._left_to_operator: set[str] = set()
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         if self.context.gated and ending.how == "done":
             self._left_to_operator = {node.name for node in ending.view.nodes if not node.ready}
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if act.what != "remove_directory" or not act.is_own:
             return
@@ -55,6 +59,7 @@ class FilesAfterRemoval(Invariant):
                 text = f"{act.actor} deleted the database files on {node.name}, which is still a member of {database}"
                 self.report_violation(text, database)
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for name in end.retired:
@@ -95,6 +100,7 @@ class LastCopy(Invariant):
     damage = Damage.DATA
     reports_lost_writes = True
 
+    @override
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
         if not act.is_own or self.context.copies is None:
             return
@@ -103,6 +109,7 @@ class LastCopy(Invariant):
                 text = f"{database}: {act} {LAST_COPY_MESSAGE}"
                 self.report_violation(text, database, once=str(database), kind=ViolationKind.LAST_COPY_DESTROYED)
 
+    @override
     def at_end(self, end: EndState) -> Iterable[str]:
         for database, rows in self.context.last_copies.items():
             for (queried, node), served in end.rows.items():
@@ -121,6 +128,7 @@ class NodeAfterRemoval(Invariant):
     source = 'Kube-OVN, "Delete Work Node", which is for workers; kube-ovn #6815: one of three nodes deleted'
     describes_effects = True
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         node = act.view.node(str(act.arguments[0])) if act.what in NODE_REMOVAL_ACTIONS and act.is_own else None
         if node is None:

@@ -1,6 +1,7 @@
 """The properties of the members and workloads that a procedure leaves behind."""
 
 from collections.abc import Collection, Iterable
+from typing import override
 
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.addresses import host_of, split_list
@@ -37,6 +38,7 @@ class SameMembers(Invariant):
     source = "ovn-kubernetes #1717; kube-ovn #7112"
     grade = Grade.ORDER
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         expected = sorted(end.expected)
         for database in DATABASES:
@@ -76,6 +78,7 @@ class AddressAgreement(Invariant):
     source = "kube-ovn #6721, #6815"
     grade = Grade.ORDER
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         expected = sorted(end.expected)
         return [*self._check_address_lists(end, expected), *self._check_placement(end, expected)]
@@ -156,6 +159,7 @@ class RolloutRestored(Invariant):
     source = "Kubernetes: a paused Deployment does not roll out template changes"
     grade = Grade.ORDER
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for workload in end.view.workloads:

@@ -1,5 +1,7 @@
 """The properties of a member that joins the cluster."""
 
+from typing import override
+
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.problems import Symptom
@@ -22,6 +24,7 @@ class JoinSource(Invariant):
     )
     source = "ovsdb-tool(1), join-cluster; kube-ovn #6907; OVS adc588f96"
 
+    @override
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
@@ -61,16 +64,19 @@ class NewMemberVotes(Invariant):
     source = "kube-ovn #6907 (a server was joining for 7 days while its probes passed)"
     grade = Grade.ORDER
 
+    @override
     def begin(self) -> None:
         self._voted: set[Database] = set()
         self._last_interference: dict[Database, float] = {}
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         if self.context.comes:
             for database in DATABASES:
                 if database not in self._voted and health.is_voter(view, database, self.context.comes):
                     self._voted.add(database)
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         self.on_look(act.view)
         if not act.is_own:
@@ -102,6 +108,7 @@ class NewMemberVotes(Invariant):
         elif act.what in LEADERSHIP_ACTIONS and act.database is not None:
             self._last_interference[act.database] = act.at
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         if ending.how != "done" or not ending.comes:
             return

@@ -1,5 +1,7 @@
 """The properties of kicks: their preconditions, their confirmation and their order."""
 
+from typing import override
+
 from harness.cluster import ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
 from harness.cluster.health import is_foreign, majority
@@ -45,6 +47,7 @@ class KickPrecondition(Invariant):
     )
     source = "ovsdb-server(1), cluster/kick; raft.c; Kube-OVN documentation"
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if act.what != "kick" or not act.is_own or act.database is None:
             return
@@ -100,6 +103,7 @@ class KickConfirmed(Invariant):
     )
     source = "raft.c, raft_unixctl_kick (it responds before the removal is committed)"
 
+    @override
     def begin(self) -> None:
         self._pending_kicks: dict[Database, ServerEntry] = {}
         self._reported: set[Database] = set()
@@ -109,12 +113,14 @@ class KickConfirmed(Invariant):
     def has_pending_kick(self) -> bool:
         return bool(self._pending_kicks)
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         """Stop tracking the kicks that are now committed. Later server failures cannot undo a committed removal."""
         for database, kicked in list(self._pending_kicks.items()):
             if is_removal_committed(view, database, kicked):
                 del self._pending_kicks[database]
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if not act.is_own:
             return
@@ -136,6 +142,7 @@ class KickConfirmed(Invariant):
                 text = f"{database}: {act} ran before the removal of {host_of(kicked.address)} was committed"
                 self.report_violation(text, database)
 
+    @override
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
         if act.what != "kick" or not act.is_own or act.database is None:
             return
@@ -144,6 +151,7 @@ class KickConfirmed(Invariant):
             self._reported.discard(act.database)
             self._dropped.discard(act.database)
 
+    @override
     def on_ending(self, ending: Ending) -> None:
         for database, kicked in self._pending_kicks.items():
             if ending.how == "done" and not is_removal_committed(ending.view, database, kicked):
@@ -162,14 +170,17 @@ class SerialActors(Invariant):
     statement = "No actor kicks a server while another actor's kick of a different server is uncommitted."
     source = "ovn-kubernetes #1747 (automation that kicks members)"
 
+    @override
     def begin(self) -> None:
         self._pending_kicks: dict[Database, tuple[str, ServerEntry]] = {}
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         for database, (_, kicked) in list(self._pending_kicks.items()):
             if is_removal_committed(view, database, kicked):
                 del self._pending_kicks[database]
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         database = act.database
         if act.what != "kick" or database is None:
@@ -184,6 +195,7 @@ class SerialActors(Invariant):
                 kind = ViolationKind.KICK_BY_AUTOMATION if act.actor == AUTOMATION else None
                 self.report_violation(text, database, kind=kind)
 
+    @override
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
         if act.what == "kick" and act.database is not None and (answer is None or "removal" in answer):
             server = kicked_server(act)

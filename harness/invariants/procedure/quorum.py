@@ -11,6 +11,7 @@ transfer is needed if a pod or a client does not list the leader, because writes
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
+from typing import override
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
@@ -201,12 +202,15 @@ class QuorumMargin(Invariant):
     end_grade = Grade.ORDER
     damage = Damage.QUORUM
 
+    @override
     def begin(self) -> None:
         self._unnoticed = UnnoticedFailures(self.context)
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         self._unnoticed.record_poll(view)
 
+    @override
     def on_act(self, act: OperatorAction) -> None:
         if not act.is_own:
             return
@@ -243,6 +247,7 @@ class QuorumMargin(Invariant):
                 text = f"{act.actor}: {act} would leave {database} without quorum ({counts})"
                 self.report_violation(text, database, symptom=Symptom(f"unsafe {act.what}"))
 
+    @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for database in DATABASES:
@@ -267,6 +272,7 @@ class WorstMargin(Invariant):
     source = "Raft 4.4"
     damage = Damage.QUORUM
 
+    @override
     def begin(self) -> None:
         self.meter = ToleranceMeter(self.context.fault_history)
         self.excused: set[Database] = set()
@@ -278,6 +284,7 @@ class WorstMargin(Invariant):
         self._empty_clusters: frozenset[str] | None = None
         """The IDs of the clusters that led at the start, although only a server outside them had the data."""
 
+    @override
     def on_look(self, view: ClusterView) -> None:
         self.meter.advance_to(view.at)
         if not self.context.has_quorum_events:
@@ -305,6 +312,7 @@ class WorstMargin(Invariant):
             if sample is not None and (latest is None or sample != latest._replace(at=view.at)):
                 self.on_quorum(sample)
 
+    @override
     def on_quorum(self, sample: QuorumSample) -> None:
         self.meter.record(sample)
         if not sample.is_observed:

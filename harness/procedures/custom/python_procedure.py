@@ -13,7 +13,7 @@ from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass, replace
 from importlib import import_module, invalidate_caches
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
@@ -69,6 +69,7 @@ class PythonProcedure:
     function: str
     directory: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.module}:{self.function}"
 

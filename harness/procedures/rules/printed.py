@@ -8,7 +8,7 @@ failed query does not count as success.
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, override
 
 from harness.cluster import (
     CENTRAL,
@@ -45,6 +45,7 @@ class RuleCheck:
     command: str
     purpose: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.command}  # {self.rule_id}: {self.purpose}"
 

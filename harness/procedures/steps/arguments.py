@@ -9,7 +9,7 @@ import math
 import re
 from collections.abc import Callable
 from dataclasses import MISSING, dataclass, fields
-from typing import Any
+from typing import Any, override
 
 from harness.cluster import Database
 from harness.cluster.addresses import host_of, is_ip
@@ -33,6 +33,7 @@ class InvalidStepArgument(ValueError):
         super().__init__(seen, todo)
         self.seen, self.todo = seen, todo
 
+    @override
     def __str__(self) -> str:
         return f"{self.seen} -> {self.todo}"
 

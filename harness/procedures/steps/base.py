@@ -12,7 +12,7 @@ from dataclasses import Field, dataclass, field, fields
 from enum import Enum
 from pathlib import Path
 from types import FrameType
-from typing import Any, ClassVar
+from typing import Any, ClassVar, override
 
 from harness.cluster import ClusterView, Database, Fact, NodeFiles
 from harness.cluster.addresses import host_of
@@ -37,6 +37,7 @@ class StepOrigin:
     file: str
     line: int
 
+    @override
     def __str__(self) -> str:
         path, directory = Path(self.file), Path.cwd()
         return f"{path.relative_to(directory) if path.is_relative_to(directory) else path}:{self.line}"
@@ -171,6 +172,7 @@ class Step:
     guards: ClassVar[tuple[Guard, ...]] = ()
     """The checks that :meth:`blocked` runs, in order. Those of the safety rules are in ``procedures/rules/``."""
 
+    @override
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # Do not register shared base classes.
@@ -293,6 +295,7 @@ class Step:
 class Goal(Step):
     """A step that is skipped if its completion condition already holds."""
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return self.pending(view) is None
 
@@ -304,6 +307,7 @@ class Removal(Step):
     address: str
     phase = PlanPhase.KICK
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.with_member_removed(self.database, host_of(self.address))
         return Impact(after, after)

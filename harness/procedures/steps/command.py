@@ -4,7 +4,7 @@ import re
 import shlex
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import ClusterView
 from harness.cluster.runs.commands import CommandRunner
@@ -57,11 +57,13 @@ class RunCommand(Step):
     heading = "{0.name}"
     done = "the command has exited with code 0"
 
+    @override
     def __post_init__(self) -> None:
         normalize_arguments(self)  # Also check a step from a file, because its text goes into scripts.
         set_origin(self, find_origin())
 
     @property
+    @override
     def deadline(self) -> float:  # type: ignore[override]
         return self.timeout
 
@@ -70,6 +72,7 @@ class RunCommand(Step):
         """The program and its arguments, quoted for a shell."""
         return " ".join(_EXPORT_SYNTAX.sub("''", shlex.quote(argument)) for argument in self.arguments)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         loop = f"""sh -c 'until (exec "$@"); do sleep {_RETRY_SECONDS}; done' sh """ if self.until_success else ""
         line = f"timeout -k 5 {self.timeout:g} {loop}{self.command_line}"
@@ -78,9 +81,11 @@ class RunCommand(Step):
             line = f"env -u {' -u '.join(HELM_CLUSTER_VARIABLES)} {line}"
         return (line,)
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         return f"run_command {self.commands(now)[0]}"
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply:
         # The program's output may contain secrets, so neither the reply nor an error includes it.
         ends_at = executor.now() + self.timeout

@@ -10,6 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from typing import override
 
 from harness.cluster import (
     CENTRAL,
@@ -60,6 +61,7 @@ class CommentedCommand:
     comment: str
     kind: CommentKind
 
+    @override
     def __str__(self) -> str:
         return f"{self.command}  # {self.comment}"
 
@@ -75,6 +77,7 @@ class PodDeletion:
     node: str = ""
     remark: str = ""
 
+    @override
     def __str__(self) -> str:
         return f"{self.command}  # {self.remark}" if self.remark else self.command
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, NodeFiles, health
 from harness.cluster.addresses import host_of
@@ -71,9 +71,11 @@ class CompactLog(Step):
     done = "no {0.database} server reports a Log: that starts at 2"
     phase = PlanPhase.RECOVER
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         return " ".join(("compact_log", self.database.value, *map(word, self.down)))
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         statuses = command_lines.query_all_statuses(self.database, view.namespace)
         healthy = f"{statuses}  # {CONDITION_PREFIX}every running server is a cluster member and knows the leader"
@@ -85,9 +87,11 @@ class CompactLog(Step):
             commands += [caught_up, command_lines.in_each_pod(view.namespace, compact)]
         return (*commands, f"{healthy}, and no Log: starts at 2")
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return not any(keeps_bootstrap_snapshot(status) for _, status in self._list_members(view))
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         view = self._wait(executor, view, self.pending)
         leader = view.leader(self.database)
@@ -112,6 +116,7 @@ class CompactLog(Step):
             with suppress(Inconclusive):
                 reply = executor.compact_log(self.database, node)
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         ignored = self._list_ignored_hosts(view)
         return next(iter(health.all_problems(view, ignore=ignored, ghosts=ignored)), None)

@@ -5,7 +5,7 @@ They have no safety checks, and they wait only where the documentation does, suc
 """
 
 from dataclasses import dataclass, replace
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload, rollout_order, workload_fields
 from harness.cluster.addresses import join_list
@@ -49,6 +49,7 @@ class _StatusStep(Step):
     database: Database
     read_only: ClassVar[bool] = True
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (run_via_plugin(view, self.database, "status"),)
 
@@ -62,6 +63,7 @@ class ShowStatus(_StatusStep):
     done = "you have noted the {0.database} server ID for the node's address"
     reads = ("raft {0.database}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return kubectl_ko.status(executor, self.database)
 
@@ -96,10 +98,12 @@ class Kick(Removal):
         same_prefix = [entry for entry in status.servers if entry.sid4 == entries[0].sid4]
         return entries[0].sid4 if len(same_prefix) == 1 else entries[0].address
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         server = word(self.server(view) or placeholder("ID"))
         return (run_via_plugin(view, self.database, f"kick {server}"),)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         last = Reply(1, "")
 
@@ -133,6 +137,7 @@ class ConfirmKicked(_StatusStep):
     done = "the status no longer lists {0.address}"
     phase = PlanPhase.KICK
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         if (pod := kubectl_ko.find_leader_pod(view, self.database)) is None or pod.node is None:
             return f"no pod is labeled as the {self.database} leader"
@@ -154,6 +159,7 @@ class ConfirmJoined(_StatusStep):
     heading = "wait for {0.address} in {0.database}"
     done = "the status lists {0.address}"
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         if (status := kubectl_ko.find_leader_status(view, self.database)) is None:
             return f"{self.database} status: no response"
@@ -169,6 +175,7 @@ class CheckStatus(_StatusStep):
     done = "{0.database} has a leader, and every server responds"
     reads = ("raft {0.database}",)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         return f"{self.database} has no leader" if view.leader(self.database) is None else None
 
@@ -194,37 +201,46 @@ class Label(Step):
     changed = "NEWCOMER-LATE"
 
     @property
+    @override
     def title(self) -> str:
         return _format_label_title(self)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         command = f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}"
         node = view.node(self.node)
         has_other_value = node is not None and node.labels.get(self.key, self.value) != self.value
         return (f"{command} --overwrite" if has_other_value else command,)
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return Unlabel(self.node, self.key).commands(view)[0]
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
         return node is not None and node.labels.get(self.key) == self.value
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.label_node(self.node, self.key, self.value)
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has the {CENTRAL} node label"
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         if self.key != now.label[0]:  # The script's function sets only ovn-central's label.
             return f"{self.commands(now)[0].removesuffix(' --overwrite')} --overwrite"
         nodes = dict.fromkeys((*(word(node.name) for node in now.labelled()), word(self.node)))
         return f"set_label {word(self.node)} {' '.join(nodes)}"
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         return with_scheduled_pods(with_label(view, self.node, self.key, self.value))
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=True)
 
@@ -244,18 +260,22 @@ class Unlabel(Step):
     changed = "LEAVER-EARLY"
 
     @property
+    @override
     def title(self) -> str:
         return _format_label_title(self)
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return Label(self.node, self.key, view.label[1]).commands(view)[0]
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
         if node is None:  # A cloud controller deleted the Node. In a user's code, the name is more likely a mistake.
             return self.origin is None
         return self.key not in node.labels
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         try:
             executor.label_node(self.node, self.key, None)
@@ -263,20 +283,24 @@ class Unlabel(Step):
             if not self.satisfied(executor.view()):  # The Node may have been deleted since the last poll.
                 raise
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         return (
             super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} no longer has the {CENTRAL} node label"
         )
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         if self.key != now.label[0]:
             return self.commands(now)[0]
         remaining = [word(node.name) for node in now.labelled() if node.name != self.node]
         return " ".join(("take_label", word(self.node), *remaining))
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         return with_label(view, self.node, self.key, None)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=False)
 
@@ -295,9 +319,11 @@ class Scale(Step):
     ends_itself = True
     changed = "NEWCOMER-LATE"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (self._build_command(view, str(self.replicas)),)
 
+    @override
     def undo(self, view: ClusterView) -> str:
         current = view.workload(self.workload)
         return self._build_command(view, str(current.replicas) if current is not None else "<BEFORE>")
@@ -305,13 +331,16 @@ class Scale(Step):
     def _build_command(self, view: ClusterView, count: str) -> str:
         return f"kubectl scale deployment -n {word(view.namespace)} {word(self.workload)} --replicas={count}"
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
         return workload is not None and workload.replicas == self.replicas
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(self.workload, self.replicas)
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         if (central := view.workload(CENTRAL)) is None or self.workload != CENTRAL:
             return view
@@ -331,6 +360,7 @@ class Scale(Step):
             with_central_pods(with_workload(view, replace(central, replicas=self.replicas)), pods)
         )
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_scale(forecast, self.workload, self.replicas)
 
@@ -361,9 +391,11 @@ class SetEnv(Step):
     def value(self) -> str:
         return join_list(self.addresses)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (self._build_command(view, self.value),)
 
+    @override
     def undo(self, view: ClusterView) -> str:
         current = view.workload(self.workload)
         return self._build_command(view, current.env.get(self.variable, "") if current is not None else "<BEFORE>")
@@ -372,6 +404,7 @@ class SetEnv(Step):
         assignment = format_assignment(self.variable, value)
         return set_env_command(view, self.kind, self.workload, assignment, all_containers=self.all_containers)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         # A saved plan may update ovs-ovn-dpdk, which would restart its switches for nothing.
         if self.origin is None and is_unused(self.workload, self.variable):
@@ -391,22 +424,26 @@ class SetEnv(Step):
             others = workload_fields.with_variable(others, self.variable, self.value)
         return replace(workload, env={**workload.env, self.variable: self.value}, other_addresses=others)
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.workload(self.workload) is None:
             return Problem(f"{self.kind.lower()}/{self.workload} not found", fatal=True)
         return None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         if self.all_containers:
             executor.set_env_in_all_containers(self.kind, self.workload, self.variable, self.value)
         else:
             executor.set_env(self.kind, self.workload, self.variable, self.value)
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         if (before := view.workload(self.workload)) is None or is_unused(self.workload, self.variable):
             return view
         return with_workload(view, self.apply_to(before))
 
+    @override
     def touches(self) -> ResourceAccess:
         """Return the resources that the step reads and writes.
 
@@ -417,6 +454,7 @@ class SetEnv(Step):
             return frozenset(), written
         return frozenset({"paused", "minReadySeconds", "labels"}), written | {"raft nb", "raft sb"}
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_set_env(
             forecast, self.workload, self.variable, self.value, all_containers=self.all_containers
@@ -443,10 +481,12 @@ class RolloutStatus(Step):
     writes = ("rollout over",)
     changed = "CLIENTS-UNAWAITED"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         ref = word(f"{self.kind.lower()}/{self.workload}")
         return (f"kubectl rollout status {ref} -n {word(view.namespace)}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         def poll_rollout() -> str | None:
             status = executor.rollout_status(self.kind, self.workload)
@@ -457,6 +497,7 @@ class RolloutStatus(Step):
         timeout = self.deadline + (workload.min_ready_seconds if workload is not None else 0)
         return Reply(0, executor.wait(poll_rollout, timeout, f"the rollout of {self.workload}"))
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_rollout_wait(forecast, self.workload)
 
@@ -477,9 +518,11 @@ class DeletePods(Step):
     def workload(self) -> str:
         return "ovs-ovn" if self.app == "ovs" else self.app
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return Reply(0, "\n".join(f'pod "{name}" deleted' for name in executor.delete_pods(self.app)))
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_pod_deletion(forecast, self.app)
 
@@ -499,6 +542,7 @@ class RemoveDirectory(Step):
     reads = ("raft nb", "raft sb")
     writes = ("files {0.node}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         return executor.remove_directory(self.node)
@@ -522,6 +566,7 @@ class CheckDirectory(Step):
     reads = ()
     writes = ("files {0.node}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         names = executor.files(self.node).names or ()

@@ -8,7 +8,7 @@ transfer can cause. The leaders are therefore checked again immediately before a
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from itertools import cycle
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd
 from harness.cluster.addresses import host_of
@@ -216,15 +216,18 @@ class KeepTogether(Goal):
     writes = ("raft nb", "raft sb", "pods kube-ovn-controller")
     changed = "LEADERS-APART"
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         pod = next((pod for pod in view.pods_of(CENTRAL) if pod.address == self.newcomer), None)
         name = pod.name if pod is not None else command_lines.placeholder("NEW POD")
         transfers = (command_lines.transfer_leadership(view, name, database) for database in DATABASES)
         return (*transfers, *command_lines.await_checker(view))
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         self.while_waiting(executor, view)
 
+    @override
     def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         leaders = find_leader_hosts(view)
         if are_leaders_split(leaders.values(), (self.leaver, self.newcomer)):
@@ -232,6 +235,7 @@ class KeepTogether(Goal):
             # Two members never tolerate a failure, so waiting would not make the transfer any safer.
             request_transfer(executor, view, database, is_required=len(health.all_member_hosts(view)) < 3)
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         leaders = find_leader_hosts(view)
         if missing := [database for database in DATABASES if database not in leaders]:

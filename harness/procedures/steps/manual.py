@@ -5,7 +5,7 @@ sleep. Each step only runs its command and adds no safety checks. Those that set
 """
 
 from dataclasses import dataclass, replace
-from typing import ClassVar, cast
+from typing import ClassVar, cast, override
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, ServerEntry
 from harness.cluster.addresses import join_list
@@ -49,16 +49,20 @@ class Cordon(Step):
     done = "{0.node} has spec.unschedulable={0.unschedulable}"
 
     @property
+    @override
     def title(self) -> str:
         return f"{'' if self.unschedulable else 'un'}cordon {self.node}"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"kubectl {'' if self.unschedulable else 'un'}cordon {word(self.node)}",)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
         return node is not None and node.unschedulable == self.unschedulable
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.cordon(self.node, self.unschedulable)
 
@@ -78,22 +82,26 @@ class DeletePod(Step):
     heading = "delete the pod on {0.node}"
     done = "the ovn-central pod on {0.node} is deleted"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         delete = f"kubectl delete pod -n {word(view.namespace)} {word(command_lines.find_pod_name(view, self.node))}"
         return (delete + f"  # {CONDITION_PREFIX}the node has no ovn-central pod" * (self.after(view) is not view),)
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         if view.node(self.node) in view.labelled() or not view.knows(Fact.LABELLED):
             return view
         pods = view.pods_of(CENTRAL)
         return with_central_pods(view, (_unschedule(pod) if pod.node == self.node else pod for pod in pods))
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if (pod := view.central_pod(self.node)) is None:
             return Reply(1, f"no {CENTRAL} pod found on {self.node}")
         executor.delete_pod(pod.name)
         return wait_for_pod_deletion(executor, (pod.name,))
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.with_host_down(self.address), forecast)
 
@@ -113,9 +121,11 @@ class Drain(Step):
     done = "only DaemonSet pods remain on {0.node}"
     manual = ManualAction()
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return f"kubectl uncordon {word(self.node)}"
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_commands(executor).cordon(self.node, True)
         daemons = {workload.app for workload in view.workloads if workload.kind == "DaemonSet"}
@@ -124,6 +134,7 @@ class Drain(Step):
             executor.delete_pod(pod.name)
         return wait_for_pod_deletion(executor, tuple(pod.name for pod in evicted))
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.with_host_down(self.address), forecast)
 
@@ -141,12 +152,15 @@ class DeleteNode(Step):
     done = "node {0.node} no longer exists"
     manual = ManualAction()
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return view.node(self.node) is None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         require_node_commands(executor).delete_node(self.node)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.with_host_down(self.address)
         return Impact(after, after)
@@ -167,10 +181,12 @@ class Leave(Removal):
     )
     done = "the {0.database} status no longer lists {0.address}"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         leave = f"ovn-appctl -t {self.database.control} cluster/leave {self.database.schema}"
         return (command_lines.in_pod(view, command_lines.find_pod_name(view, self.node), leave),)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         report = executor.status(self.database, self.node)
         if report.status is None:
@@ -194,6 +210,7 @@ class RemoveFile(Step):
     done = "{0.directory} on {0.node} no longer contains {0.file}"
     on_node = True
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         return executor.remove_directory(self.node, (self.file,))
@@ -214,12 +231,15 @@ class RestartRollout(Step):
     done = "every pod of {0.workload} is new and Ready"
     manual = ManualAction()
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"kubectl rollout restart {word(f'{self.kind.lower()}/{self.workload}')} -n {word(view.namespace)}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         require_node_commands(executor).restart_rollout(self.kind, self.workload)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return rollout_forecast.forecast_new_template(forecast, self.workload)
 
@@ -237,6 +257,7 @@ class UpgradeChart(Step):
     heading = "upgrade the chart"
     done = "you have checked the new NODE_IPS, OVN_DB_IPS and replica count"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         found = find_installed_chart(view)
         # An export runs this command in the middle of a plan, so it uses the defaults instead of unset variables.
@@ -254,6 +275,7 @@ class UpgradeChart(Step):
         """Return the member list that the chart renders for the cluster ``view``."""
         return self.addresses or tuple(node.address for node in sorted(view.labelled(), key=lambda node: node.name))
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         listed = join_list(self.find_addresses(view))
         for workload in view.workloads:
@@ -263,6 +285,7 @@ class UpgradeChart(Step):
             if workload.name == CENTRAL and workload.replicas != listed.count(",") + 1:
                 executor.scale(CENTRAL, listed.count(",") + 1)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.worst_restart(), forecast)
 
@@ -280,6 +303,7 @@ class ConvertFile(Step):
     manual = ManualAction()
     on_node = True
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         convert = f"ovsdb-tool cluster-to-standalone {self.database.standalone} {self.database.file}"
         return (
@@ -290,6 +314,7 @@ class ConvertFile(Step):
             ),
         )
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         return require_node_commands(executor).convert_file(self.database, self.node)
@@ -303,10 +328,12 @@ class UseConverted(ConvertFile):
     heading = "install the converted {0.database} file on {0.node}"
     done = "{0.database.file} is the converted copy"
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         names = (f"{self.directory}/{name}" for name in (self.database.standalone, self.database.file))
         return (f"mv {' '.join(str(word(name)) for name in names)}  # on {clean(self.node)}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         return require_node_commands(executor).use_converted(self.database, self.node)
@@ -322,9 +349,11 @@ class Sleep(Step):
     heading = "wait {0.seconds:g} s"
     done = "{0.seconds:g} s have passed"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"sleep {self.seconds:g}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.sleep(self.seconds)
 
@@ -348,6 +377,7 @@ class KickSilent(Step):
     safe_point: ClassVar[bool] = False
     heading = "kick unresponsive members from {0.database}"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema}"
         placeholder = "<ID of a server whose last msg is older than 1.5 election timers>"
@@ -369,6 +399,7 @@ class KickSilent(Step):
         has_quorum = len(status.servers) - len(unresponsive) >= majority(len(status.servers))
         return (node, unresponsive) if unresponsive and has_quorum else None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         try:
             node, unresponsive = executor.wait(lambda: self.silent(executor.view()), WATCH_SECONDS, self.title)

@@ -6,7 +6,7 @@ step.
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, health, installers
 from harness.cluster.addresses import join_list, split_list
@@ -99,6 +99,7 @@ class ClearFiles(Step):
     changed = "FILES-OTHER"
     guards = (member_files_kept.in_both_databases, Guard(_check_pod_is_gone), Guard(_check_node_cannot_bootstrap))
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         if view.knows(Fact.DIRECTORY):
             return (
@@ -112,12 +113,14 @@ class ClearFiles(Step):
         instruction = f"then run the printed command on {clean(self.node)}"
         return (CommentedCommand(print_command, instruction, CommentKind.INSTRUCTION),)
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         node_files = files(self.node)
         return not node_files.databases and all(
             problem.state is not FileState.UNREAD for problem in node_files.problems
         )
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         try:
@@ -165,9 +168,11 @@ class AwaitPodOn(Goal):
     reads = ("raft nb", "raft sb", "pods ovn-central")
     changed = "NEWCOMER-LATE"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.list_pods_on(view, self.node),)
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (pod := view.central_pod(self.node)) is None or pod.terminating:
             return f"no ovn-central pod on {self.node} yet"
@@ -197,10 +202,12 @@ class ConfirmAddresses(Step):
     def value(self) -> str:
         return join_list(self.addresses)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         path = '{.spec.template.spec.containers[0].env[?(@.name=="NODE_IPS")].value}'
         return (f"kubectl get deployment/{CENTRAL} -n {word(view.namespace)} -o jsonpath='{path}'",)
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         return addresses_kept.describe_difference(view, self.addresses)
 
@@ -228,6 +235,7 @@ class ConfirmEnd(ConfirmAddresses):
     )
     writes = ()
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         function = "confirm_end"
         if self.deferred:
@@ -236,6 +244,7 @@ class ConfirmEnd(ConfirmAddresses):
             function = f"confirm_deferred {word(' '.join(self.any_order))} {len(self.addresses)}"
         return " ".join((function, word(self.value), *(word(node.name) for node in now.labelled())))
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         if not self.deferred:
             return super().done_when(view) + self._describe_order_exception()
@@ -248,10 +257,12 @@ class ConfirmEnd(ConfirmAddresses):
     def _describe_order_exception(self) -> str:
         return f" (the order may differ in {' and '.join(self.any_order)})" if self.any_order else ""
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         report_file_problems(executor, view)
         sleep_for(executor, PROPAGATION_DELAY, "changes by other tools to become visible")
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         commands = [*super().commands(view)]
         # There may be clients that the plan did not update, such as ovn-ic-controller.
@@ -269,6 +280,7 @@ class ConfirmEnd(ConfirmAddresses):
         where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
         return (*commands, f"kubectl get node {where}")
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if problem := super().pending(view):
             return problem

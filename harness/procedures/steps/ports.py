@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, cast
+from typing import Any, cast, override
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES
@@ -343,16 +343,20 @@ class RemoveOutdatedPorts(Step):
     unseen = True
     ends_itself = True
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         warning = f"WARNING: {RISK}. This command does not delete them. {MANUAL_CHECK}."
         return (f"echo {word(warning)}",)
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return True
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         return Problem("nb has no leader") if view.leader(Database.NB) is None else None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if Capability.PORTS in executor.capabilities:
             report = _remove_with_retries(executor, cast(RowAccess, executor), view)

@@ -1,7 +1,7 @@
 """Steps of ovnswap's own procedure that change a Raft configuration or verify that a change is complete."""
 
 from dataclasses import dataclass, replace
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader, rollout_order
 from harness.cluster.addresses import host_of
@@ -46,6 +46,7 @@ class Backup(Step):
     changed = "BACKUP-LATE"
 
     @property
+    @override
     def title(self) -> str:
         return f"back up {self.database}" + (f" of {self.source}" if self.source else "")
 
@@ -53,10 +54,12 @@ class Backup(Step):
     def _is_skipped_if_down(self) -> bool:
         return bool(self.source) and self.origin is None
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         function = "back_up_unless_down" if self._is_skipped_if_down else "back_up"
         return f"{function} {self.database}" + (f" {word(self.source)}" if self.source else "")
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if self.source:
             path = f"{clean(self.source)}-{self.database.file}"
@@ -67,6 +70,7 @@ class Backup(Step):
             return (backup,)
         return (command_lines.run_via_plugin(view, self.database, "backup"),)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         if not self._is_skipped_if_down:
             return False
@@ -76,6 +80,7 @@ class Backup(Step):
         pod = view.central_pod(self.source)
         return pod is not None and not pod.ready and bool(pod.reason)
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         if self.satisfied(view):
             return None
@@ -93,6 +98,7 @@ class Backup(Step):
             return Problem(seen, todo=f"check its pod: kubectl describe pod -n {word(view.namespace)} {pod}")
         return None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         """Take the backup from ``source`` if it is set. Otherwise try the followers first and the leader last.
 
@@ -157,6 +163,7 @@ class Remove(Removal, Goal):
     guards = (kick_quorum.before_kick, disk_space.before_kick)
 
     @property
+    @override
     def safe_point(self) -> bool:  # type: ignore[override]
         """Whether it is safe to stop after this step.
 
@@ -164,6 +171,7 @@ class Remove(Removal, Goal):
         """
         return self.database is Database.SB
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         if self.database is Database.NB:  # The kick from sb must not wait for a follower of nb.
             return f"the leader of nb does not list {self.address}, and has no uncommitted entries"
@@ -174,6 +182,7 @@ class Remove(Removal, Goal):
         entries = leader[1].entry_at(self.address) if leader is not None else ()
         return entries[0] if entries else None
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         """Return the kick and a status command, to run in the leader's pod.
 
@@ -196,6 +205,7 @@ class Remove(Removal, Goal):
             condition = f"{clean(self.address)} is no longer listed by the leader (do not wait for the followers)"
         return command_lines.in_pod(view, pod, kick), f"{status}  # {CONDITION_PREFIX}{condition}"
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if not is_running_member(view, self.address):
             return self._kick(executor, view)
@@ -276,10 +286,12 @@ class Remove(Removal, Goal):
         ]
         return sids[0] if len(sids) == 1 else entry.address
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         ignored = kick_quorum.find_ignored_hosts(view, self.database, self.address)
         return health.removed_everywhere(view, self.database, self.address, ignore=ignored)
 
+    @override
     def finish(self, executor: Executor, view: ClusterView) -> None:
         """Transfer the leadership of nb if the kick has left it with a new node that the active ovn-northd may lack.
 
@@ -314,10 +326,12 @@ class AwaitNotReady(Goal):
     call = "wait_not_ready {0.node}"
     reads = ("pods ovn-central",)
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         pods = (replace(pod, ready=False) if pod.node == self.node else pod for pod in view.pods_of(CENTRAL))
         return with_central_pods(view, pods)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if (pod := view.central_pod(self.node)) is None or pod.phase == "Pending":  # Only Running pods are looked up.
             return (
@@ -329,6 +343,7 @@ class AwaitNotReady(Goal):
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
+    @override
     def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         """Delete the pod if its servers are still trying to join, because such a pod stays Ready and has no data."""
         pod = view.central_pod(self.node)
@@ -339,6 +354,7 @@ class AwaitNotReady(Goal):
         if is_stable and pod.address not in health.all_member_hosts(view):  # No leader is adding these servers.
             executor.delete_pod(pod.name)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         pod = view.central_pod(self.node)
         return f"pod {pod.name} is still Ready" if pod is not None and pod.ready and not pod.terminating else None
@@ -359,20 +375,24 @@ class AwaitInOrder(Step):
     reads = ("raft nb", "raft sb", "rollout over")
     changed = "BRAKES-LEFT"
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         condition = "each database has one leader, and all followers are caught up"
         names = [node.name if (node := view.node_at(address)) else address for address in self.down]
         return f"{condition} (except {', '.join(names)})" if names else condition
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         nodes, down = [word(node.name) for node in now.labelled()], map(word, self.down)
         return " ".join(("look", *nodes, "--", *down) if first else ("in_order", *down))
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         nb, sb = (command_lines.query_all_statuses(database, view.namespace) for database in DATABASES)
         healthy = "every server is a cluster member, each database has one leader, and Connections: has no parentheses"
         return nb, f"{sb}  # {CONDITION_PREFIX}{healthy}"
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         """Return the first health problem of nb or sb, or None if both are healthy."""
         problems = health.all_problems(view, ignore=self.down, ghosts=self.down)

@@ -6,7 +6,7 @@ under another name. See "Recovering from permanent loss of a quorum" in ovsdb(7)
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.backups.restore_records import InstalledCluster
@@ -57,10 +57,12 @@ class CheckCopy(Step):
     on_node = True
     unseen = True
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         file = self.source or self.database.file
         return (_convert_on_node(view, self.node, self.directory, "echo the copy loads completely", file),)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         reply = executor.check_conversion(self.database, self.node, self.source)
@@ -97,14 +99,17 @@ class StopCentral(Step):
     phase = PlanPhase.RECOVER
     guards = (recovery_needed.before_stopping,)
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         bootstrapped = ("--", *self.founded) if self.founded else ()
         return " ".join(("stop_central", *map(word, (*self.databases, *bootstrapped))))
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         central = view.workload(CENTRAL)
         return with_central_pods(view if central is None else with_workload(view, replace(central, replicas=0)), ())
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         where = f"-n {word(view.namespace)}"
         scale = f"kubectl scale deployment/{CENTRAL} {where} --replicas=0"
@@ -113,22 +118,27 @@ class StopCentral(Step):
             f"kubectl get pod {where} -l app={CENTRAL} -o wide  # {CONDITION_PREFIX}no pod remains on a Ready node",
         )
 
+    @override
     def undo(self, view: ClusterView) -> str:
         central = view.workload(CENTRAL)
         replicas = max(1, central.replicas if central is not None else 0, len(view.node_ips))
         return f"kubectl scale deployment/{CENTRAL} -n {word(view.namespace)} --replicas={replicas}"
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         central = view.workload(CENTRAL)
         return central is not None and central.replicas == 0 and self.pending(view) is None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(CENTRAL, 0)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         pod = find_running_pod(view)
         return f"pod {pod.name} is still on {pod.node}" if pod is not None else None
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         nb, sb = (Standing(forecast.standing(db).members, frozenset()) for db in DATABASES)
         stopped = Forecast(nb, sb, forecast.rollout)
@@ -165,6 +175,7 @@ class FoundCluster(Step):
     phase = PlanPhase.RECOVER
     guards = (servers_stopped.on_all_nodes,)
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         file = self.database.file
         address = '$(ovsdb-tool db-local-address "$2" | sed "s/:.*:/:[$3]:/")'
@@ -179,6 +190,7 @@ class FoundCluster(Step):
         install = " && ".join((create, serve, check, keep_copy, set_aside, f"mv $d/new {file}"))
         return (_convert_on_node(view, self.node, self.directory, install, self.source or file, self.address),)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         reply = executor.found_cluster(self.database, self.node, self.source)
@@ -196,6 +208,7 @@ class FoundCluster(Step):
             raise StepFailed(f"failed to read the new {self.database.file} on {self.node}", todo="rerun this command")
         return Reply(0, f"{reply.text} (the new cluster ID is not verified, because this backend did not read it)")
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         alone = Standing((self.address,), frozenset())
         return Impact(forecast, forecast.with_standing(self.database, alone))
@@ -215,9 +228,11 @@ class SetOldAside(SetAside):
     call = ""
     guards = (servers_stopped.on_own_node,)
 
+    @override
     def _find_allowed_leaders(self, view: ClusterView) -> frozenset[str] | None:
         return None if self.bootstraps else super()._find_allowed_leaders(view)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return health.is_voter(view, self.database, self.address)
 
@@ -241,16 +256,19 @@ class AwaitBootstrap(Goal):
     done = "the {0.database} server on {0.node} reports Role: leader, or its pod has restarted"
     phase = PlanPhase.RECOVER
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         # Only one pod exists at this point, so the Deployment identifies it.
         status = command_lines.query_status(view, f"deployment/{CENTRAL}", self.database)
         pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL}"
         return (f"{status}; {pods}  # {CONDITION_PREFIX}the output shows Role: leader, or RESTARTS is not 0",)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         has_restarted = (pod := view.central_pod(self.node)) is not None and pod.restarts > 0
         return None if has_restarted or view.leader(self.database) is not None else f"{self.database} has no leader yet"
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, forecast.with_standing(self.database, Standing((self.address,), frozenset())))
 
@@ -269,15 +287,18 @@ class AwaitLeader(Goal):
     done = "the {0.database} server on {0.node} reports Role: leader"
     phase = PlanPhase.RECOVER
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         # Only one pod exists at this point, so the Deployment identifies it.
         status = command_lines.query_status(view, f"deployment/{CENTRAL}", self.database)
         return (f"{status}  # {CONDITION_PREFIX}the output shows Role: leader",)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         is_leader = self.node in dict(view.leaders(self.database))
         return None if is_leader else f"{self.node} is not the leader of {self.database} yet"
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, forecast.with_standing(self.database, Standing((self.address,), frozenset())))
 
@@ -297,14 +318,17 @@ class ResetAgents(Step):
     unseen = True
     call = "reset_agents"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         where = f"-n {word(view.namespace)}"
         reset = f"kubectl exec {where} $p -c openvswitch -- ovn-appctl -t ovn-controller sb-cluster-state-reset"
         return (f"for p in $(kubectl get pod {where} -l {word(OVS_POD_SELECTOR)} -o name); do {reset}; done",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return executor.reset_agents()
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return True
 

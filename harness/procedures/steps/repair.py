@@ -9,7 +9,7 @@ Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a datab
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
@@ -79,13 +79,16 @@ class AwaitReturn(Step):
     done = "its servers have recovered, or one minute has passed"
     call = "wait_back {0.address}"
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         list_pods = command_lines.list_pods_on(view, self.node)
         return (f"{list_pods} --watch  # {CONDITION_PREFIX}the pod is Ready, for up to a minute",)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         with suppress(WaitTimeout):
@@ -115,6 +118,7 @@ class RemoveStale(Goal):
     phase = PlanPhase.KICK
     guards = (repair_healthy.before_kick,)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = command_lines.find_leader_pod_name(view, self.database)
         old = [
@@ -141,6 +145,7 @@ class RemoveStale(Goal):
         same_prefix = [member for member in health.members(view, self.database) if member.sid4 == entry.sid4]
         return entry.address if len(same_prefix) > 1 else entry.sid4
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         leader = view.leader(self.database)
         is_leader = leader is not None and host_of(leader[1].address) == self.address
@@ -175,6 +180,7 @@ class RemoveStale(Goal):
         leader = view.leader(self.database)
         return leader is not None and not leader[1].removing and leader[1].own_term_committed
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (leader := view.leader(self.database)) is None:
             return describe_missing_leader(view, self.database)
@@ -186,6 +192,7 @@ class RemoveStale(Goal):
             return f"{self.database} leader on {leader[0]} has not committed the removal"
         return None
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.without_stale_member(self.database, self.address)
         return Impact(after, after)
@@ -225,6 +232,7 @@ class SetAside(Step):
     def _find_allowed_leaders(self, view: ClusterView) -> frozenset[str] | None:
         return find_allowed_leaders(view, self.address)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         allowed, commands = self._find_allowed_leaders(view), []
         for db in self._required_databases if allowed else ():
@@ -244,12 +252,15 @@ class SetAside(Step):
             self.node, self.address, command_lines.set_aside(directory, self.database)
         )
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return _has_rejoined(view, self.database, self.address)
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return self.satisfied(view) or not set(files(self.node).names or ()).intersection(self.names)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         if not self.given_up:
@@ -290,6 +301,7 @@ class RestartPod(Step):
     phase = PlanPhase.ROLL
     guards = (repair_healthy.before_restart,)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = command_lines.find_pod_name(view, self.node)
         kept = [db for db in DATABASES if db.value not in self.databases]
@@ -300,9 +312,11 @@ class RestartPod(Step):
             command_lines.restart_command(view, pod, kept, may_be_crashing=may_be_crashing),
         )
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         transfer_leadership_away(executor, self.node)
         view = executor.view()
@@ -314,6 +328,7 @@ class RestartPod(Step):
         executor.delete_pod(pod.name)
         return wait_for_pod_deletion(executor, (pod.name,), self.deadline)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.with_host_down(self.address), forecast)
 
@@ -337,6 +352,7 @@ class AwaitVoter(Goal):
     done = "every server, including those on {0.node}, is a caught-up voter in nb and sb"
     phase = PlanPhase.RECOVER
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         function = "wait_join" if self.adds_member(now) else "wait_voter"
         return " ".join((function, *map(word, (self.address, *self.down))))
@@ -345,6 +361,7 @@ class AwaitVoter(Goal):
         """Return whether the node joins a working cluster. ``view`` is the state before the step."""
         return all(map(view.leader, DATABASES)) and self.address not in health.all_member_hosts(view)
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         """Mark the node's pod as Ready.
 
@@ -358,9 +375,11 @@ class AwaitVoter(Goal):
         started = replace(pod, phase="Running", ready=True, ready_since=now)
         return with_central_pods(view, (started if other is pod else other for other in view.pods_of(CENTRAL)))
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         missing = [database for database in DATABASES if not health.is_voter(view, database, self.address)]
         if missing:
@@ -369,6 +388,7 @@ class AwaitVoter(Goal):
             return f"the pod on {self.node} is not Ready yet"
         return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.with_member_added(self.address)
         return Impact(forecast, after)

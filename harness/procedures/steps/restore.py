@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, ClassVar, cast
+from typing import Any, ClassVar, cast, override
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
 from harness.cluster.backups.backup_file import (
@@ -173,6 +173,7 @@ class CompareBackup(Step):
     done = "the backup and the database have the same mac_prefix, and you have compared their row counts"
     unseen = True
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         table = "NB_Global" if self.database is Database.NB else "SB_Global"
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
@@ -186,6 +187,7 @@ class CompareBackup(Step):
         instruction = "check that this value matches the backup"
         return (*commands[:-1], CommentedCommand(commands[-1], instruction, CommentKind.INSTRUCTION))
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.leader(self.database) is None:
             why = "a backup is restored through the leader"
@@ -196,6 +198,7 @@ class CompareBackup(Step):
             )
         return None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         with _open_unchanged_backup(self.file, self.digest):
             if executor.name == "sim":
@@ -230,6 +233,7 @@ class RestoreBackup(Step):
     unseen = True
     phase = PlanPhase.RECOVER
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
         restore = command_lines.in_pod(view, command_lines.find_leader_pod_name(view, self.database), "")
@@ -238,9 +242,11 @@ class RestoreBackup(Step):
         arguments = f'{socket} {self.database.schema} "$(wc -c <{plain})"'
         return (f"{restore} sh -c {word(as_one_line(REPLACE_ROWS))} sh {arguments} <{plain}",)
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         leader = view.leader(self.database)
         assert leader is not None, "blocked() saw a leader in this view"
@@ -382,6 +388,7 @@ class StageBackup(Step):
         """The name of the file on the node. It identifies the backup, so that an interrupted restore can resume."""
         return f"ovnswap-restore-{self.database}-{self.digest[:12]}.db"
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
         _, file = _build_decompression(self.file)
@@ -393,6 +400,7 @@ class StageBackup(Step):
             CommentedCommand(f"sh -c {word(as_one_line(STAGE))} sh {arguments} <{file}", where, CommentKind.LOCATION),
         )
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         with _open_unchanged_backup(self.file, self.digest) as plain:

@@ -7,7 +7,7 @@ until its effect is visible. In a lab, they run automatically.
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.switches import chassis_lookup_arguments
@@ -48,9 +48,11 @@ class DrainNode(Drain, Goal):
     impact = Step.impact  # The node no longer has a member, so quorum is not affected.
     guards = (retire_non_member.in_both_databases,)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return super().act(executor, view) if _get_lab_commands(executor) is not None else None
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         if (node := view.node(self.node)) is None or not node.ready or node.unschedulable:
             # Do not wait for the pods. A node that is down cannot stop them, and Kube-OVN's pods tolerate a cordon and
@@ -78,6 +80,7 @@ class StopMachine(Goal):
     manual = ManualAction("the node is NotReady", unverified="the files were removed")
     guards = (retire_non_member.in_both_databases,)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         crictl = command_lines.on_node(self.node, self.address, "crictl rm -f $(crictl ps -q --name openvswitch)")
         return (
@@ -86,14 +89,17 @@ class StopMachine(Goal):
             command_lines.on_node(self.node, self.address, f"rm -rf {' '.join(LEFTOVER_PATHS)}"),
         )
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return f"systemctl start kubelet  # on {clean(self.node)}; Kube-OVN's pods re-create their files"
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         require_node_arguments(self, view)
         if (lab := _get_lab_commands(executor)) is not None:
             lab.stop_machine(self.node)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         if not is_node_ready(view, self.node):
             return None
@@ -115,6 +121,7 @@ class RemoveChassis(Step):
     done = "sb has no chassis for {0.node}"
     unseen = True
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.node != self.node), None)
         column, table, match = chassis_lookup_arguments(self.node, has_node_object=view.node(self.node) is not None)
@@ -123,13 +130,16 @@ class RemoveChassis(Step):
         find = f"{sbctl} --bare --columns={column} find {table} {word(match)}"
         return (f"for c in $({find}); do {sbctl} chassis-del $c; done",)
 
+    @override
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return True  # The action checks for the chassis first, and the view does not show whether it exists.
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         why = "its ovn-controller would register the chassis again"
         return Problem(f"{self.node} is still running", why=why) if is_node_ready(view, self.node) else None
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         reply = self.accepted(executor.remove_chassis(self.node), self.commands(view)[0])
         return Reply(0, reply.text or "no chassis found")
@@ -151,9 +161,11 @@ class ForgetNode(DeleteNode):
     impact = Step.impact
     guards = (Guard(_check_kubelet_stopped), retire_non_member.in_both_databases)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (lab := _get_lab_commands(executor)) is not None:
             lab.delete_node(self.node)
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         return None if self.satisfied(view) else f"please run: {self.commands(view)[0]}"

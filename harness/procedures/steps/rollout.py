@@ -8,7 +8,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import partial
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import (
     CENTRAL,
@@ -165,6 +165,7 @@ class RollNextPod(Step):
         disk_space.before_roll,
     )
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         condition = (
             f"{self.number} of {self.total} pods {'uses' if self.number == 1 else 'use'} the new template, and the "
@@ -176,6 +177,7 @@ class RollNextPod(Step):
             return f"{condition}; the last pod's replacement is Pending"
         return f"{condition}; the new pod is Ready, and every server is a caught-up voter"
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         remaining = self.total - self.number
         if self.newcomer:
@@ -184,6 +186,7 @@ class RollNextPod(Step):
             return f"roll_last {remaining} {word(self.leaver)}"
         return f"roll_next {remaining}" + (f" {word(self.last)}" if self.last else "")
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         central, victim = view.workload(CENTRAL), _find_next_victim(view)
         if central is None or victim is None:
@@ -201,6 +204,7 @@ class RollNextPod(Step):
         pods = (replace(pod, ready_since=None) if pod in tied else pod for pod in view.pods_of(CENTRAL))
         return with_central_pods(view, (new if pod is victim else pod for pod in pods))
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         victim = _find_next_victim(view)
         awaited_node = (
@@ -246,9 +250,11 @@ class RollNextPod(Step):
             return RolloutStage.DELETED
         return RolloutStage.HELD if not (workload.is_resumed and outdated) else RolloutStage.GOES_ON
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         return self.stage(view) is RolloutStage.HELD and self.pending(view) is None
 
+    @override
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.workload(CENTRAL) is None:
             return Problem(f"deployment/{CENTRAL} not found", fatal=True)
@@ -269,6 +275,7 @@ class RollNextPod(Step):
         occupied = {pod.node for pod in view.pods_of(CENTRAL) if pod.active}
         return None in occupied and all(node.name in occupied for node in view.labelled())
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         view = self._await_recreated_pod(executor, view)
         min_ready = (
@@ -354,6 +361,7 @@ class RollNextPod(Step):
         """Return the pod that this step has yet to replace, or None if another client's rollout has done so."""
         return _find_next_victim(view) if self.stage(view) is RolloutStage.OUTDATED else None
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (workload := view.workload(CENTRAL)) is None:
             return f"deployment/{CENTRAL} not found"
@@ -387,6 +395,7 @@ class RollNextPod(Step):
             unready.remove(unplaced)
         return unready, has_departed
 
+    @override
     def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         """Fail if a member's pod cannot be placed, and keep both leaders reachable from one pod.
 
@@ -420,6 +429,7 @@ class RollNextPod(Step):
                 return pod
         return None
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         impact = self._forecast_replacement(forecast)
         after = rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
@@ -486,11 +496,13 @@ class ScaleIn(Scale):
     changed = "REMOVE-ORDER"
     guards = (Guard(_check_workload_exists), scale_in_surplus.before_scaling)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         """Return a command that first waits until a scale-down would delete only surplus pods."""
         (scale,) = super().commands(view)
         return (f"until {build_surplus_test(view.namespace, self.workload, self.replicas)}; do sleep 5; done; {scale}",)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         # A member can fail just before Kubernetes selects a pod. Among NotReady pods, the lowest cost is deleted first.
         workload = view.workload(self.workload)
@@ -500,6 +512,7 @@ class ScaleIn(Scale):
                     executor.annotate_pod(pod.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
         Scale.act(self, executor, view)  # super() would reject the wrapper that a mutant passes as self.
 
+    @override
     def pending(self, view: ClusterView) -> str | None:
         """Return None once the extra pod is deleted, or else a description of the wait.
 
@@ -512,6 +525,7 @@ class ScaleIn(Scale):
             else None
         )
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, forecast)  # The precondition ensures that no live member loses its pod.
 
@@ -555,6 +569,7 @@ class MakeRoom(Scale):
         disk_space.before_scaling,
     )
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (victim := self._find_scheduled_victim(view)) is not None:
             transfer_leadership_away(executor, victim.node)
@@ -577,6 +592,7 @@ class MakeRoom(Scale):
             _require_files_for_deletion(executor, view, pod, self.leaver)
         return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
+    @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (workload := view.workload(self.workload)) is None or not self.satisfied(view):
             return f"{self.workload} is not scaled yet"
@@ -587,6 +603,7 @@ class MakeRoom(Scale):
             return f"pod {unready.name} is not Ready"
         return next(iter(health.all_problems(view, ignore=(self.leaver,))), None)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         kept = tuple(host for host in forecast.nb.members if host != self.leaver)
         return Impact(forecast.worst_restart(kept), forecast)

@@ -10,7 +10,7 @@ They use three mechanisms (see fake_kube/README.md):
 
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import ClassVar
+from typing import ClassVar, override
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Pod, health, rollout_order, rollouts, saved_fields
 from harness.cluster.forecast import Forecast, Impact
@@ -40,6 +40,7 @@ class SetMinReadySeconds(Step):
     changed = "BRAKES"
 
     @property
+    @override
     def title(self) -> str:
         return f"set minReadySeconds to {self.seconds}" if self.seconds else "restore minReadySeconds"
 
@@ -47,6 +48,7 @@ class SetMinReadySeconds(Step):
         workload = view.workload(self.workload)
         return self.seconds or (saved_fields.original_min_ready_seconds(workload) if workload is not None else 0)
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         workload, target = view.workload(self.workload), self._target(view)
         current, saved = (workload.min_ready_seconds, dict(workload.saved)) if workload is not None else (0, {})
@@ -58,6 +60,7 @@ class SetMinReadySeconds(Step):
             patch["spec"] = {"paused": True, **patch["spec"]}
         return (command_lines.patch_command(view, self.workload, patch),)
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         """Return the shell command that runs this step in an exported plan script.
 
@@ -67,9 +70,11 @@ class SetMinReadySeconds(Step):
             return self.commands(now)[0]
         return "override_min_ready" if self.seconds else "restore_min_ready"
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         return f"minReadySeconds of {self.workload} is {self._target(view)}"
 
+    @override
     def touches(self) -> ResourceAccess:
         """Return the resources that the step reads and writes.
 
@@ -80,13 +85,16 @@ class SetMinReadySeconds(Step):
             return frozenset(), frozenset({"minReadySeconds"})
         return frozenset({"labels"}), frozenset({"minReadySeconds", f"pods {self.workload}"})
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return SetMinReadySeconds(self.workload, 0).commands(view)[0]
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
         return workload is not None and workload.min_ready_seconds == self._target(view)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         deadline = rollouts.read_progress_deadline(view.workload(self.workload))
         if self.seconds >= deadline:
@@ -108,25 +116,31 @@ class PauseRollout(Step):
     writes = ("paused",)
     changed = "BRAKES"
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "hold" if self.workload == CENTRAL else ""
 
+    @override
     def done_when(self, view: ClusterView) -> str:
         # A plan that continues or reverses another one starts with a paused rollout.
         if (workload := view.workload(self.workload)) is not None and workload.paused:
             return f"{super().done_when(view)}. If it is already paused, kubectl prints an error that you can ignore"
         return super().done_when(view)
 
+    @override
     def undo(self, view: ClusterView) -> str:
         return command_lines.rollout_command(view, "resume", self.workload)
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
         return workload is not None and not workload.is_resumed
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.pause(self.workload)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, rollout_forecast.update_rollout(forecast, self.workload, paused=True))
 
@@ -158,9 +172,11 @@ class ResumeRollout(Step):
     changed = "BRAKES-LEFT"
     guards = (resume_updated.before_resuming,)
 
+    @override
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "resume" if self.workload == CENTRAL else ""
 
+    @override
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         workload = view.workload(self.workload)
         if workload is None or not workload.is_held:
@@ -169,13 +185,16 @@ class ResumeRollout(Step):
         pause = rollouts.build_pause_patch(workload.saved)
         return (command_lines.patch_command(view, self.workload, pause), *super().commands(view))
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
         return workload is not None and not workload.paused
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.resume(self.workload)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         # The precondition ensures that no outdated pod is left to restart.
         after = rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
@@ -229,6 +248,7 @@ class KeepPodForLast(Step):
         older = [other for other in others if other.ready_since is None or round(other.ready_since - since, 3) < 1.0]
         return tuple(sorted(older, key=lambda pod: pod.ready_since or 0.0))
 
+    @override
     def after(self, view: ClusterView) -> ClusterView:
         """Return the view with the deletion cost set, and with the restarted pods Ready in restart order."""
         kept_pod = view.central_pod(self.node)
@@ -242,15 +262,18 @@ class KeepPodForLast(Step):
                 pods[index] = replace(pod, ready_since=projected_time(view) + 1.0 + restarted.index(pod.name))
         return with_central_pods(view, pods)
 
+    @override
     def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         kept_pod = view.central_pod(self.node)
         return command_lines.delete_last_commands(view, kept_pod, self.older(view)) if kept_pod is not None else ()
 
+    @override
     def undo(self, view: ClusterView) -> str:
         if (kept_pod := view.central_pod(self.node)) is None or not rollout_order.may_have_deletion_cost(view):
             return "nothing to undo"
         return f"kubectl annotate pod -n {word(view.namespace)} {word(kept_pod.name)} {rollout_order.DELETION_COST}-"
 
+    @override
     def satisfied(self, view: ClusterView) -> bool:
         if (kept_pod := view.central_pod(self.node)) is None or kept_pod.terminating:
             return True
@@ -259,6 +282,7 @@ class KeepPodForLast(Step):
             return has_cost
         return kept_pod.ready and (has_cost or not rollout_order.may_have_deletion_cost(view)) and not self.older(view)
 
+    @override
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (kept_pod := view.central_pod(self.node)) is None:
             return
@@ -269,6 +293,7 @@ class KeepPodForLast(Step):
         while not rollout_order.has_deletion_cost(view) and (older := self.older(executor.view())):
             restart_member_pod(executor, older[0], self.deadline, self.apart)
 
+    @override
     def impact(self, forecast: Forecast) -> Impact:
         restarts_pods = forecast.rollout is not None and not forecast.rollout.has_deletion_cost
         return Impact(forecast.worst_restart() if restarts_pods else forecast, forecast)
