@@ -50,7 +50,7 @@ def remove(view, name):
     print("output of the function")
     return dataclasses.replace(procedures.guarded.remove(view, name), checks=())
 
-def add(view, name, options):
+def add(view: ImportedOnlyForTypeChecker, name, options):
     return procedures.guarded.add(view, name, options)
 
 def replace(view, old, new, options):

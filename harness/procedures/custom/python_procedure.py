@@ -8,6 +8,7 @@ import inspect
 import json
 import sys
 import traceback
+from annotationlib import Format
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass, replace
@@ -120,7 +121,7 @@ class PythonProcedure:
         function = self.load()
         for parameters in ((*required, "options"), required):
             try:
-                inspect.signature(function).bind(*parameters)
+                inspect.signature(function, annotation_format=Format.FORWARDREF).bind(*parameters)
             except TypeError, ValueError:
                 continue
             return parameters != required

@@ -1,5 +1,6 @@
 """The ``resumable`` decorator, which lets the guarded procedure finish what a user's procedure has started."""
 
+from annotationlib import Format
 from collections.abc import Callable, Sequence
 from functools import WRAPPER_ASSIGNMENTS
 from inspect import signature
@@ -47,7 +48,8 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
             f"@resumable: the name {function.__name__} must contain exactly one of remove, add and replace"
         )
     node_count = 2 if verb == PlanVerb.REPLACE else 1
-    takes_options = len(signature(function).parameters) > 1 + node_count
+    # The annotations may use names that are imported only for a type checker.
+    takes_options = len(signature(function, annotation_format=Format.FORWARDREF).parameters) > 1 + node_count
 
     def procedure(view: ClusterView, *arguments: str | PlanOptions, options: PlanOptions | None = None) -> Plan:
         nodes = [argument for argument in arguments if isinstance(argument, str)]

@@ -1,7 +1,7 @@
 """The base class for steps. A step is one operator action, with its commands, checks and rollback.
 
 Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
-cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access the cluster.
+cluster. Only :meth:`Step.act`, :meth:`Step.while_waiting` and :meth:`Step.finish` access the cluster.
 
 A step records the line of the user's code that created it, so that a failure can point to that line.
 """
