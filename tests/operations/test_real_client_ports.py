@@ -15,13 +15,16 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 from harness.executor import Capability
-from harness.invariants import liveness
-from harness.runner import evaluation
+from harness.executors.kube import ovsdb_commands
+from harness.runner import runner
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
+from tests.support.operations.operators import Operators
+from tests.support.operations.scaled_time import scale_min_ready_wait
 from tests.support.operations.step_hooks import call_before_steps
+from tests.support.operations.synchronous_probe import use_synchronous_probe
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
+pytestmark = pytest.mark.slow
 OWN, PEER = "127.0.0.2", "127.0.0.3"
 OPEN, BLOCKED, UNKNOWN = PortState.OPEN, PortState.BLOCKED, PortState.UNKNOWN
 ISOLATE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child")
@@ -68,6 +71,7 @@ def probe_peer(setup, *, uses_tls):
 
 
 @needs_namespaces
+@pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.unsampled
 @pytest.mark.parametrize("uses_tls", [False, True], ids=["tcp", "tls"])
 @pytest.mark.parametrize(
@@ -86,14 +90,25 @@ def test_probe_reports_only_port_that_firewall_blocks(firewall, sb_state, uses_t
 
 
 @needs_namespaces
+@pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.parametrize("setup", ["rm /run/tls/key", "mount --bind /dev/null $(command -v ovsdb-client)"])
 def test_probe_does_not_blame_firewall_if_pod_cannot_connect_at_all(setup):
     assert probe_peer(setup, uses_tls=True)[0] == [UNKNOWN, UNKNOWN]
 
 
+def shorten_port_check(patch, lab):
+    """Once the new node has joined, wait less for its ports. The firewall drops packets, so each attempt times out."""
+    if len(health.all_member_hosts(lab.view())) > lab.spec.members:
+        patch.setattr(runner, "PRECONDITION_TIMEOUT", 15.0)
+        patch.setattr(ovsdb_commands, "PROBE_SCRIPT", PROBE_SCRIPT.replace("seconds in 2 8", "seconds in 4"))
+
+
+@pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.timeout(900)
-def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_path):
-    spec = ClusterSpec(members=3, spares=1, time_scale=0.4, versions=V1_13_OVS_3_1)
+def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_path, monkeypatch):
+    spec = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+    scale_min_ready_wait(monkeypatch, spec.time_scale)
+    monkeypatch.setattr("harness.executors.kube.executor.POLL_INTERVAL", 0.5)
     *members, new = spec.node_names()
     with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
         if Capability.PARTITIONS not in lab.capabilities:
@@ -112,7 +127,9 @@ def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_p
 
         write_row()
         assert lab.inject(Fault(FaultKind.CLIENT_CUT, (new,)))
-        result = run("apply", "replace", members[1], "--with", new, "--yes")
+        with monkeypatch.context() as patch:
+            call_before_steps(patch, lambda *_: shorten_port_check(patch, lab))
+            result = run("apply", "replace", members[1], "--with", new, "--yes")
         assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
         assert mentions(error_message(result), new, 6641, 6642, "firewall")
         assert {spec.address(name) for name in members} <= health.all_member_hosts(lab.view())
@@ -126,23 +143,22 @@ def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_p
         write_row()
 
 
-@pytest.mark.timeout(900)
 def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
-    """Every ovn-northd is paused before the last step, so Raft and the ports are healthy."""
-    spec = ClusterSpec(members=3, spares=1, time_scale=0.4, versions=V1_13_OVS_3_1)
-    with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
-        api.write_kubeconfig(tmp_path / "config")
-        env = {"OVNSWAP_BACKEND": "kube", "OVNSWAP_ALLOW_CLUSTER": api.cluster_uid(), "XDG_STATE_HOME": str(tmp_path)}
+    """Every ovn-northd is paused before the last step, so Raft and the ports are healthy.
+
+    The cluster is simulated. ``test_write_probe.py`` checks that the probe detects a real ovn-northd that is paused.
+    """
+    spec = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+    with closing(create_cluster("sim", spec)) as lab:
+        operators = Operators(lab, tmp_path, monkeypatch)
+        use_synchronous_probe(operators, monkeypatch)
 
         def pause_northd(number, total, _title):
             for node in spec.node_names() if number == total else ():
                 assert lab.control_northd(node, "pause").ok
 
         call_before_steps(monkeypatch, pause_northd)
-        monkeypatch.setattr(liveness, "WRITE_RECOVERY_SECONDS", 10.0)
-        monkeypatch.setattr(evaluation, "WRITE_RECOVERY_SECONDS", 10.0)
-        options = ("--kubeconfig", str(tmp_path / "config"), "--context", KUBECONFIG_NAME, "--yes", "-o", "json")
-        result = ovnswap("apply", "add", spec.node_names()[-1], *options, env=env)
+        result = operators.type("apply", "add", spec.node_names()[-1], "--yes", "-o", "json")
     assert result.stdout, result.stderr
     end = json.loads(result.stdout)["end"]
     assert (result.exit_code, end["inOrder"], end["problems"]) == (ExitCode.FAILED, False, [])
