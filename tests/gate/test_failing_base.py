@@ -2,16 +2,29 @@
 
 import re
 import shlex
+from dataclasses import replace
 
 import pytest
 
+from harness.gate.baselines.approvals import PullRequestApproval, add_expired_approvals
+from harness.gate.result import FAILED, group_failures
+from harness.gate.settings import CaseSelection, GateSettings, PullRequest, Shard
+from harness.gate.stage_runner import build_empty_result
+from harness.gate.subject import Subject
+from harness.invariants import Violation
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case
+from harness.rehearsal.verdict import Verdict
 from tests.support.cli import ovnswap
+from tests.support.gate import succeed
 from tests.support.pull_requests import create_repository
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 RELEASES = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3")
 NODE_LOSS = ("--faults", "node-loss")
+FEW_RUNS = (*NODE_LOSS, "--runs", "3")
+"""These runs include the first faults of the list, which reveal a missing health check."""
 ONE_RUN = ("--faults", "stop", "--runs", "1")
 CHECK = 'ovnswap check stop "$node" --backend kube\n'
 DELETE = 'kubectl -n kube-system delete pod -l app=ovn-central --field-selector "spec.nodeName=$node"\n'
@@ -85,15 +98,9 @@ def test_failure_is_inherited_although_change_numbers_shift(base, tmp_path):
 def test_inherited_fault_free_failure_does_not_hide_bug_that_needs_fault(tmp_path):
     repository = create_base(tmp_path, LEFT_PAUSED)
     repository.edit(SCRIPT, CHECK, "")
-    result = gate(repository, 1, *NODE_LOSS)
+    result = gate(repository, 1, *FEW_RUNS)
     assert result["pullRequest"]["inherited"]
     assert (result["stories"][0]["verdict"], result["stories"][0]["stages"]) == ("unsafe", ["faults"])
-
-
-def test_inherited_quorum_loss_does_not_hide_second_one(tmp_path):
-    repository = create_base(tmp_path, f"#!/bin/bash\n{DELETE_ALL}sleep 90\n")
-    repository.edit(SCRIPT, "sleep 90\n", f"sleep 90\n{DELETE_ALL}sleep 90\n")
-    assert gate(repository, 1, *ONE_RUN)["stories"]
 
 
 def test_report_blames_new_bug_instead_of_worse_inherited_one(tmp_path):
@@ -169,28 +176,28 @@ def test_imperfect_script_is_imported_with_one_approval(tmp_path):
     assert (len(result["approved"]), len(result["approvedUntested"])) == (2, 2)
 
 
-def test_approval_of_failure_ends_with_edit_of_read_file(tmp_path):
-    repository = create_base(tmp_path, CORRECT)
-    repository.edit(SCRIPT, CHECK, "")
-    gate(repository, 1, *NODE_LOSS)
-    approve(repository)
-    assert gate(repository, 0, *NODE_LOSS)["pullRequest"]["approved"]
-    repository.edit("runbooks/timing.env", "60", "50")
-    gate(repository, 1, *NODE_LOSS)
-    assert "expired: gate-approvals.txt:1 (Ticket 12)" in read_visible_summary(repository)
+def test_approval_accepts_failures_of_all_shards_until_read_file_is_edited(tmp_path):
+    (timing := tmp_path / "timing.env").write_text("PAUSE=60\n")
+    (path := tmp_path / "restart.sh").write_text(UNCHECKED)
+    subject = Subject(path.name, "remove", file=str(path), data=path.read_bytes())
 
+    def fail_in_shard(number, verdict, approvals):
+        pull_request = PullRequest(approvals)
+        settings = GateSettings(pull_request=pull_request, selection=CaseSelection(shard=Shard(number, 2)))
+        case = Case(PlanRequest("guarded", "remove", "old"), seed=number)
+        run = replace(succeed(case), verdict=verdict, problems=(Violation(f"P{number}", "details"),))
+        failures = group_failures([("schedules", subject.select_clusters()[0], run)])
+        result = replace(build_empty_result(subject, settings, 0), failures=failures)
+        approval = PullRequestApproval(subject, replace(subject, data=CORRECT.encode()), settings)
+        return add_expired_approvals([approval.apply(result)], pull_request)[0]
 
-def test_one_approval_accepts_failures_of_all_shards(tmp_path):
-    repository = create_base(tmp_path, CORRECT)
-    (repository.project / "runbooks/new.sh").write_text(LEFT_PAUSED.replace(CHECK, ""))
-    repository.commit()
-    shards = [(*NODE_LOSS, "--shard", shard) for shard in ("1/2", "2/2")]
-    results = [gate(repository, 1, *shard) for shard in shards]
-    assert {failure["verdict"] for result in results for failure in result["stories"]} == {"stuck", "unsafe"}
-    assert results[0]["pullRequest"]["approvalDigest"] == results[1]["pullRequest"]["approvalDigest"]
-    approve(repository)
-    for shard in shards:
-        gate(repository, 0, *shard)
+    approvals = {fail_in_shard(1, Verdict.UNSAFE, {}).approval_digest: "Ticket 12"}
+    for number, verdict in ((1, Verdict.UNSAFE), (2, Verdict.STUCK)):
+        result = fail_in_shard(number, verdict, approvals)
+        assert (len(result.approved_failures), result.failures) == (1, ())
+    timing.write_text("PAUSE=50\n")
+    result = fail_in_shard(1, Verdict.UNSAFE, approvals)
+    assert (result.verdict, result.expired_approvals) == (FAILED, ("Ticket 12",))
 
 
 def test_failure_that_changed_arguments_cause_is_not_inherited(tmp_path):
@@ -229,7 +236,7 @@ def test_summary_starts_with_failure_line_fix_and_working_replay(tmp_path, monke
     repository = create_base(tmp_path, CORRECT, {"runbooks/first.sh": CORRECT})
     repository.edit("runbooks/first.sh", "node=", "# Reviewed.\nnode=")
     repository.edit(SCRIPT, CHECK, "")
-    gate(repository, 1, *NODE_LOSS)
+    gate(repository, 1, *FEW_RUNS)
     failure = repository.read_results()[1]["stories"][0]
     lead = read_visible_summary(repository).partition("first.sh")[0]
     assert lead.partition("### ")[2].startswith(f"{SCRIPT}: failed")

@@ -15,6 +15,8 @@ PULL_REQUESTS = MANIFEST["pull_requests"]
 RELEASES = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3")
 NODE_LOSS = ("--faults", "node-loss")
 """One fault type that exposes the base's bug. The full list takes several times as long."""
+RUN_LIMITS = {"moved-file-deletes-database": ("--runs", "3")}
+"""Options that end the gate early, for pull requests whose new bug appears in the first runs."""
 OLD_BUG = "would leave nb without quorum"
 
 
@@ -63,7 +65,7 @@ def test_gate_passes_harmless_pull_request_and_inherits_old_bug(tmp_path, name):
 def test_gate_blocks_harmful_pull_request_and_shows_new_bug(tmp_path, name):
     repository = open_pull_request(tmp_path, name)
 
-    process = repository.run_gate(*NODE_LOSS)
+    process = repository.run_gate(*NODE_LOSS, *RUN_LIMITS.get(name, ()))
 
     assert process.returncode == 1, process.stdout + process.stderr
     summary = repository.reports / "summary.md"
