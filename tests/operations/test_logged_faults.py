@@ -13,6 +13,7 @@ from harness.cluster.log_lines import Severity, parse_log_line
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, start_lab
+from tests.support.operations.scaled_time import scale_min_ready_wait
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, PODS, SB
 
 pytestmark = pytest.mark.slow
@@ -66,8 +67,9 @@ def test_failed_fsync_is_routine_only_if_compaction_has_closed_file(error: str, 
 
 
 @pytest.mark.usefixtures("real_ovsdb")
-def test_real_logs_of_replacement_block_nothing_but_added_error_does(tmp_path: Path) -> None:
+def test_real_logs_of_replacement_block_nothing_but_added_error_does(tmp_path: Path, monkeypatch) -> None:
     with start_lab(tmp_path, speed=5.0, backend="ovsdb") as lab:
+        scale_min_ready_wait(monkeypatch, lab.cluster.spec.time_scale)
         options = cluster_options(lab)
         first, old, third, new = lab.cluster.spec.node_names()
         stopped = ovnswap("apply", "replace", old, "--with", new, "--until", "from sb", "-y", *options)
