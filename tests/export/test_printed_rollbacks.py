@@ -4,11 +4,16 @@ Ten minutes later, the cluster must have its previous members and settings, and 
 kept quorum, except for the restarts that the operator accepted with ``--accept-stall``.
 """
 
+import os
 import re
 import shlex
+import traceback
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
+from itertools import batched, pairwise
 from pathlib import Path
+from tempfile import mkdtemp
 
 import pytest
 
@@ -46,25 +51,48 @@ STOPS = [
     for change in CHANGES
     for number in range(1, change.length + 1)
 ]
+STOPS_PER_RUN = 4
 OLD_KUBERNETES = Versions((1, 20), "v1.13.15", "3.3.5")
 
 
-@pytest.mark.parametrize(("change", "number"), STOPS)
-def test_rollback_of_export_and_guide_restores_cluster(change: Change, number: int, tmp_path: Path) -> None:
+def group_stops(change: Change) -> Iterator[object]:
+    """Yield groups of stops that share a run. The stops of a group select the same old node when used as a seed."""
+    for first in range(1, change.members + 1):
+        numbers = range(first, change.length + 1, change.members)
+        in_ci = [(number,) for number in numbers if (change, number) in IN_CI]
+        for group in (*in_ci, *batched((n for n in numbers if (n,) not in in_ci), STOPS_PER_RUN, strict=False)):
+            name = "-".join(map(str, (change, *group)))
+            yield pytest.param(change, group, id=name, marks=[pytest.mark.unsampled] * (group in in_ci))
+
+
+def check_rollback_in_copy(trial: Trial, instruction: Instruction, number: int) -> None:
+    """Follow ``instruction`` in a forked process, so that the caller can continue the change."""
+    if not (pid := os.fork()):
+        try:
+            trial.directory = Path(mkdtemp(dir=trial.directory))
+            assert roll_back(trial, run_runbook, instruction, number) == []
+            os._exit(0)
+        except BaseException:
+            os.write(2, traceback.format_exc().encode())
+        finally:
+            os._exit(1)
+    assert os.waitpid(pid, 0)[1] == 0, f"the rollback at step {number} failed: {instruction}"
+
+
+@pytest.mark.parametrize(("change", "numbers"), [group for change in CHANGES for group in group_stops(change)])
+def test_rollback_of_export_and_guide_restores_cluster(change: Change, numbers: Sequence[int], tmp_path: Path) -> None:
     """The exports must agree. ``guide`` decides from the current state, so its rollback gets a run if it differs."""
-    with closing(Trial(change, number, tmp_path)) as trial:
+    with closing(Trial(change, numbers[0], tmp_path)) as trial:
         assert len(trial.plan.steps) == change.length
-        exported = rollbacks.read_from_runbook(render(trial, render_runbook), number)
-        assert rollbacks.read_from_script(render(trial, render_script), number).as_runbook() == exported
-        run_steps(trial, run_runbook, 1, number - 1)
-        guided = rollbacks.read_from_guide(guide.step_lines(trial.plan, number, trial.lab.view()))
-        assert follow_runbook(trial.lab, render(trial, render_runbook), STEP_TIMEOUT, [number])
-        assert roll_back(trial, run_runbook, exported, number) == []
-    if guided != exported:
-        (tmp_path / "guide").mkdir()
-        with closing(Trial(change, number, tmp_path / "guide")) as trial:
-            run_steps(trial, run_runbook, 1, number)
-            assert roll_back(trial, run_runbook, guided, number) == []
+        runbook, script = render(trial, render_runbook), render(trial, render_script)
+        for previous, number in pairwise((0, *numbers)):
+            exported = rollbacks.read_from_runbook(runbook, number)
+            assert rollbacks.read_from_script(script, number).as_runbook() == exported
+            assert follow_runbook(trial.lab, runbook, 10 * STEP_TIMEOUT, range(previous + 1, number))
+            guided = rollbacks.read_from_guide(guide.step_lines(trial.plan, number, trial.lab.view()))
+            assert follow_runbook(trial.lab, runbook, STEP_TIMEOUT, [number])
+            for instruction in {exported, guided}:
+                check_rollback_in_copy(trial, instruction, number)
 
 
 @pytest.mark.parametrize(
