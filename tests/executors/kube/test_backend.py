@@ -14,7 +14,6 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, heal
 from harness.errors import Locked, StepFailed
 from harness.executors import kube
 from harness.executors.backend import ApiRequestError
-from harness.executors.kube import executor as kube_executor
 from harness.executors.kube.executor import KubernetesExecutor
 from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT, assert_recovery_succeeds
@@ -126,16 +125,18 @@ def test_apply_recover_restores_quorum(lab: Lab, monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.sampled("a swap through the API", 10)
-@pytest.mark.parametrize("lab", [6.0], indirect=True)
+@pytest.mark.parametrize("lab", [1.0], indirect=True)
 def test_apply_replace_swaps_member(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The lab runs slowly here, because at a higher speed the rollout pause would arrive too late."""
-    monkeypatch.setattr(kube_executor, "POLL_INTERVAL", 0.2)
+    """Skip only the executor's sleeps, because on a faster clock the rollout pause could arrive too late."""
+    call, clock = lab.server.call_between_requests, lab.server.clock
+    monkeypatch.setattr(KubernetesExecutor, "sleep", lambda _, seconds: call(lambda: clock.skip(seconds)))
+    monkeypatch.setattr(KubernetesExecutor, "now", lambda _: lab.cluster.now())
     old, new = SPEC.node_names()[1], SPEC.node_names()[3]
     options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", lab.server.cluster_uid())
     result = ovnswap("apply", "replace", old, "--with", new, "--backend", "kube", *options, "-y")
     assert result.exit_code == 0, result.output
     assert re.search(r"(?m)^client: +[1-9]\d* writes .* nb, [1-9]\d* ", result.stdout), "the probe must reach sb"
-    view = lab.server.call_between_requests(lab.cluster.view)
+    view = call(lab.cluster.view)
     assert health.all_problems(view) == []
     for database in DATABASES:
         assert set(health.member_hosts(view, database)) == {"172.18.0.3", "172.18.0.5", "172.18.0.6"}
