@@ -439,7 +439,7 @@ def test_test_folders_mirror_source_packages() -> None:
     unmatched = {
         name for name, path in sources.items() if not any(path.glob("*.py")) and not path.with_suffix(".py").is_file()
     }
-    assert unmatched == {*FAKES, *SPANNING_FOLDERS}
+    assert unmatched == {*FAKES, *SPANNING_FOLDERS, "model_checker"}  # That package is in bench.
 
 
 def test_pytest_adds_no_import_paths(pytestconfig: pytest.Config) -> None:

@@ -3,6 +3,7 @@
 import inspect
 import pkgutil
 import re
+from annotationlib import Format, get_annotations
 
 import pytest
 
@@ -41,7 +42,7 @@ def has_member(owner: object, name: str) -> bool:
         return hasattr(owner, name) or bool(pkgutil.resolve_name(f"{owner.__name__}.{name}"))
     # A class has no attribute for a field without a default, or for an attribute that its constructor sets.
     assigned = [base.__init__.__code__.co_names for base in owner.__mro__ if inspect.isfunction(base.__init__)]
-    declared = [inspect.get_annotations(base) for base in owner.__mro__]
+    declared = [get_annotations(base, format=Format.FORWARDREF) for base in owner.__mro__]
     return any(name in names for names in (dir(owner), *declared, *assigned))
 
 
@@ -52,7 +53,8 @@ def test_documented_members_and_keywords_exist(line: str) -> None:
     for name, keywords in re.findall(r"(\w+)(?:\((.*?)\))?", members):
         assert has_member(owner, name), name
         if keywords:
-            inspect.signature(getattr(owner, name)).bind_partial(**dict.fromkeys(keywords.split(",")))
+            signature = inspect.signature(getattr(owner, name), annotation_format=Format.FORWARDREF)
+            signature.bind_partial(**dict.fromkeys(keywords.split(",")))
 
 
 @pytest.mark.parametrize(("name", "documented"), re.findall(r"(?m)^(\w+)\((.*)\)$", API_TEXT))
