@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import product
-from typing import Any, Protocol
+from typing import Any, Generic, Protocol, TypeVar  # noqa: TID251
 
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
@@ -79,8 +79,11 @@ class LocalObjects:
         return StepFailed(f"{what}: {failure.reason}")
 
 
+R = TypeVar("R", bound=BaseRuntime[Any, Any])
+
+
 # With a type parameter list, mypyc 2.5 puts Generic before the generic base class, and the import fails.
-class FakeKubeExecutor[R: BaseRuntime[Any, Any]](ClusterExecutor):
+class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
     """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
     _client: LabClient

@@ -42,6 +42,8 @@ from harness.runbooks.execution.exports.operators import UnsupportedExport
 from harness.runbooks.runbook import INTERPRETER_METHOD
 from harness.util.progress import Notify, discard
 from harness.util.signals import Halted, allow_interruption
+lazy from harness.gate.baselines.script import RunbookBaseline
+lazy from harness.gate.script_driver import DocumentDriver, ProgramDriver
 
 
 class Driver(Protocol):
@@ -102,8 +104,6 @@ def run_gate(
         except UnsupportedExport as error:
             result = run_gate(subject.without_export(), settings, on_progress, baseline and baseline.without_export())
             return replace(result, unexecuted_export=f"{error.seen}: {error.why}")
-    from harness.gate.script_driver import DocumentDriver, ProgramDriver  # A plan does not need the interpreter.
-
     if subject.verb == PlanVerb.RECOVER and subject.procedure != ProcedureName.SCRIPT:
         subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
     make_driver = ProgramDriver if subject.procedure == ProcedureName.SCRIPT else DocumentDriver
@@ -182,13 +182,7 @@ class PlanDriver:
             self._skipped = [*skipped, *self._skipped]  # The text report shows only the first few.
 
     def prepare_baseline(self, baseline: Subject) -> tuple[BaseRunner, StepChanges]:
-        runner: BaseRunner
-        if baseline.is_plan:
-            runner = PlanBaseline(baseline)
-        else:
-            from harness.gate.baselines.script import RunbookBaseline  # Most gates do not need the interpreter.
-
-            runner = RunbookBaseline(baseline)
+        runner: BaseRunner = PlanBaseline(baseline) if baseline.is_plan else RunbookBaseline(baseline)
         return runner, compare_steps_by_cluster(self.subject, baseline, self._variants)
 
     def run_cases(self, cases: Iterator[Case]) -> Iterator[RunSummary]:

@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from functools import wraps
 from typing import Any, NoReturn
 
+lazy import yaml
+
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.names import MONITOR, is_label, is_object_name
@@ -18,6 +20,7 @@ from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
 from harness.pasted.kubectl_tables import NodeRow, PodRow
 from harness.pasted.transcript import CommandSection, InputLocation
+lazy from harness.util.yaml_loader import TooManyValues, load
 
 type Object = Mapping[str, Any]
 
@@ -193,10 +196,6 @@ def _build_size_error(source: InputLocation) -> BadInput:
 
 
 def _parse_yaml(section: CommandSection) -> Iterator[ParsedObject]:
-    import yaml  # Imported lazily, because it is slow to load and most inputs have no YAML.
-
-    from harness.util.yaml_loader import TooManyValues, load
-
     if len(section.text) > MAX_YAML_SIZE:
         raise _build_size_error(section.source())
     for line, text, listed in _yaml_documents(section):

@@ -13,6 +13,8 @@ from enum import Enum
 from itertools import takewhile
 from typing import Any
 
+lazy import yaml
+
 from harness.cluster import DATABASES, ClusterView, Database, Versions, Workload, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
@@ -32,6 +34,7 @@ from harness.procedures.steps import AwaitClients, ConfirmEnd, MoveMonitor, Scal
 from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import from_dict, identify_step
 from harness.procedures.steps.clients import is_on_ready_node
+lazy from harness.util import yaml_loader
 
 API_VERSION = "ovnswap/v1"
 
@@ -486,10 +489,6 @@ def to_json(text: str) -> str:
     lines = (line for line in text[:10_000].splitlines() if line and not line.startswith(("#", "%", "---")))
     if re.match(r"apiVersion: *[\"']?ovnswap/", next(lines, "")) is None:
         return text
-    import yaml  # Imported late because it is slow to load.
-
-    from harness.util import yaml_loader
-
     try:
         return json.dumps(yaml_loader.load(re.sub(r"\n---\s*\Z", "\n", text)))
     except yaml.YAMLError as error:

@@ -14,14 +14,13 @@ from harness.project.find import find_config
 from harness.rehearsal import campaign
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.tape import Tape
+lazy from harness.project.stated_cluster import load_stated_cluster
 
 
 def read_default_cluster() -> ClusterSpec:
     """Return the stated cluster, or else one with the newest examined releases. Raise BadInput for an invalid file."""
     if (path := find_config(Path.cwd())) is None:
         return ClusterSpec()
-    from harness.project.stated_cluster import load_stated_cluster
-
     return load_stated_cluster(path).read_spec()
 
 

@@ -13,6 +13,7 @@ from harness.project.find import CONFIG_FILE
 from harness.runbooks.stub_rules import parse_stubs
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
+lazy from harness.pasted.cluster_spec import spec_from_files
 
 _POWERED_OFF = "node-loss"
 
@@ -45,8 +46,6 @@ class StatedCluster:
         if stated.file is None:
             versions = override_versions(TODAY, stated.kubernetes, stated.kube_ovn, stated.ovs)
             return ClusterSpec(members=stated.members or ClusterSpec().members, versions=versions)
-        from harness.pasted.cluster_spec import spec_from_files  # The parsers load slowly.
-
         self.check_file()
         return spec_from_files((stated.file,), _Releases(stated.kubernetes, stated.kube_ovn, stated.ovs)).spec
 

@@ -14,6 +14,10 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 from harness.procedures.switch_forecast import SwitchForecast, forecast_switch_restarts
 from harness.util.durations import format_clock_with_hours
+lazy from harness.executors.sim.executor import SimulatedExecutor
+lazy from harness.rehearsal.lab_setup import apply_initial_faults
+lazy from harness.runner import Progress, run
+lazy from harness.tape import Tape
 
 MAX_SIMULATED_MEMBERS = 9
 """The largest ovn-central cluster that is simulated. Larger ones would take too long."""
@@ -91,8 +95,6 @@ def _simulate_whole_change(plan: Plan, view: ClusterView) -> Durations:
 
     The stalls are those of the whole change. The result is unknown if ``plan`` has a step that the whole change lacks.
     """
-    from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
-
     if (spec := build_matching_spec(plan, view, is_before_change=True)) is None:
         return UNKNOWN_DURATIONS
     try:
@@ -118,11 +120,6 @@ def _simulate(plan: Plan, view: ClusterView, spec: ClusterSpec | None) -> Durati
         return UNKNOWN_DURATIONS
     if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
         return Durations(unavailable_reason=f"files of more than {MAX_SIMULATED_MIB} MiB are too large to simulate")
-    from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
-    from harness.rehearsal.lab_setup import apply_initial_faults
-    from harness.runner import Progress, run
-    from harness.tape import Tape
-
     step_start, seconds, nodes = 0.0, list[float](), len(spec.node_names())
     is_faithful = True
 

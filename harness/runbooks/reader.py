@@ -46,6 +46,7 @@ from harness.runbooks.unreached import (
 from harness.shell.cmdline import detect
 from harness.shell.cmdline.arguments import APPLIES_CHANGE
 from harness.util.decoding import decode_text
+lazy from harness.runbooks.tracer import TraceInput, trace_commands
 
 UNKNOWN_PURPOSE_REASON = "ovnswap cannot determine which kind of procedure this is"
 """The reason for rejecting a file without a kick, label or restart. Only a run can show what it does."""
@@ -257,8 +258,6 @@ def spec_from_view(view: ClusterView, text: str) -> ClusterSpec:
 def _trace_file(
     text: str, name: str, spec: ClusterSpec, node: str, stubs: tuple[Stub, ...], *, dry: bool, down: bool = True
 ) -> tuple[list[ParsedLine], bool]:
-    from harness.runbooks.tracer import TraceInput, trace_commands
-
     if exported_plans.is_script(text):
         problem = f"{name} is a script from `ovnswap plan` whose step data is missing or invalid"
         raise BadInput(

@@ -12,6 +12,7 @@ lazy from harness.cli.options.values import ClusterOptions
 lazy from harness.cluster import CENTRAL
 lazy from harness.executors.kube import discovery
 lazy from harness.executors.kube.executor import open_api
+lazy from harness.pasted.reader import read_cluster
 lazy from harness.pasted.transcript import Text
 lazy from harness.util.files import TextFiles
 
@@ -40,8 +41,6 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     Return an empty mapping if the cluster cannot be read, because completion cannot display errors. As in other
     commands, a real cluster must be identified by both context and UID. No command is executed in its pods.
     """
-    from harness.pasted.reader import read_cluster
-
     # Read the whole command line from COMP_WORDS, because click omits the words after the cursor.
     line = split_arg_string(os.environ.get("COMP_WORDS", ""))
     values = [word.partition("=")[2] or word for word in line[1:] if word.partition("=")[2] or word[:1] != "-"]

@@ -21,6 +21,9 @@ from io import BufferedIOBase
 from itertools import islice
 from pathlib import Path
 from typing import Any
+lazy import gzip
+lazy import lzma
+lazy import zlib
 
 from harness.cluster import Database
 from harness.cluster.backups.loading import diagnose_loading, read_records, require_ovsdb_tool
@@ -398,12 +401,7 @@ def _open(path: Path, compression: str) -> tuple[BufferedIOBase, type[Exception]
     """Return the opened file, and the exception that its decoder raises for invalid data."""
     # These modules are imported lazily, because Python can be built without them.
     if compression == "xz":
-        import lzma
-
         return lzma.LZMAFile(path), lzma.LZMAError
     if compression == "gzip":
-        import gzip
-        import zlib
-
         return gzip.GzipFile(path), zlib.error
     return path.open("rb"), OSError

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import jsonpatch
 import jsonpointer
+lazy import yaml
 
 from fake_kube import api_errors, ownership, patches, resources, selectors
 from fake_kube.api_errors import Refusal
@@ -124,8 +125,6 @@ def decode_body(text: bytes) -> Any:
     try:
         return json.loads(text)
     except ValueError:
-        import yaml  # Import lazily, because it is slow to load and few clients send YAML.
-
         try:
             return json.loads(json.dumps(yaml.safe_load(text), default=lambda time: time.isoformat()))
         except (yaml.YAMLError, AttributeError, TypeError) as error:

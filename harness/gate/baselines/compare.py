@@ -21,6 +21,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import classify_problem, normalize_reason
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.lint import LintFinding
+lazy from harness.gate.scripts import infer_program_lab
 
 MAX_STALL_INCREASE = 12.0
 """The allowed increase of the longest write stall over the baseline's, in simulated seconds.
@@ -176,8 +177,6 @@ def list_tested_sizes(subject: Subject) -> tuple[int, ...]:
     """Return the sizes of the clusters on which the gate tests ``subject``."""
     if subject.procedure != ProcedureName.SCRIPT:
         return tuple(variant.members for variant in subject.select_clusters())
-    from harness.gate.scripts import infer_program_lab  # Most gates do not need the interpreter.
-
     with suppress(BadInput), use_stubs(subject.stubs):  # The gate reports the problem if it runs the program.
         return (infer_program_lab(subject).members,)
     return ()

@@ -37,6 +37,7 @@ from harness.runner.end_check import check_end_state, wait_until_settled
 from harness.runner.evaluation import StallLimit, await_service
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
+lazy from harness.executors.sim.executor import SimulatedExecutor
 
 _OUTAGE = "without quorum, a database accepts no writes"
 
@@ -219,8 +220,6 @@ def simulate_plan(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | 
 
     Raise :class:`CannotSimulate` if the simulator cannot reproduce the cluster's size, releases or state.
     """
-    from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
-
     spec = _build_spec(plan, view)
     try:
         lab = SimulatedExecutor(spec, Tape(seed=None))

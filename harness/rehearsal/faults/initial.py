@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
@@ -19,9 +19,7 @@ from harness.errors import BadInput, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, GateOrder, NamedFault, node_fault
-
-if TYPE_CHECKING:
-    from harness.executors.fake_kubernetes import FakeKubeExecutor
+lazy from harness.executors.fake_kubernetes import FakeKubeExecutor
 
 OLD_FILES = "old-files"
 LEADS = "leads"
@@ -53,8 +51,6 @@ def add_stopped_member(lab: LabExecutor, node: str) -> None:
 
     Raises :class:`BadInput` if ``node`` cannot join, or if the lab does not simulate Kubernetes.
     """
-    from harness.executors.fake_kubernetes import FakeKubeExecutor  # Imported lazily because it is slow to load.
-
     option = f"--initial-fault {OLD_FILES}@{node}"
     if not isinstance(lab, FakeKubeExecutor):
         raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim or ovsdb")

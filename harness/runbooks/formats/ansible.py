@@ -9,14 +9,15 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import yaml
+lazy from yaml import Node
 
 from harness.runbooks.formats.hosts import EVERY_MEMBER, MEMBER_GROUPS
 from harness.runbooks.formats.source_file import SourceCommand
 from harness.shell.cmdline import detect
-
-if TYPE_CHECKING:
-    from yaml import Node
+lazy from harness.util.yaml_loader import Loader
 
 _LIST_ITEM = re.compile(r"( *)- +(?:[a-z_][\w.]*): ?")
 _PLAY_KEY_PATTERN = re.compile(r"^ *(?:- +)?(?:hosts:|state: *absent)", re.MULTILINE)
@@ -101,10 +102,6 @@ def find_playbooks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, lis
 
 def _parse_playbook(text: str, numbers: Sequence[int]) -> list[SourceCommand] | None:
     """Return the commands that the YAML ``text`` runs, or None if it is not Ansible content."""
-    import yaml  # Imported lazily, because it is slow to load and most runbooks have no YAML.
-
-    from harness.util.yaml_loader import Loader
-
     quoted = _UNQUOTED_VALUE_PATTERN.sub(lambda found: found[1] + "'" + found[2].replace("'", "''") + "'", text)
     try:
         items = _convert_node(yaml.compose(quoted, Loader), numbers, count(1))

@@ -3,12 +3,12 @@
 import re
 import shlex
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+
+lazy import yaml
+lazy from yaml import Node
 
 from harness.shell.cmdline import detect
-
-if TYPE_CHECKING:
-    from yaml import Node
+lazy from harness.util.yaml_loader import Loader
 
 _CRONTAB_ENTRY_PATTERN = re.compile(
     r"\s*(?:@[a-z]+|[\d*][\d*/,-]*(?:\s+[\w*/,-]+){4})\s+(?:[a-z]+\s+(?=/)|root\s+)?(\S.*)"
@@ -42,10 +42,6 @@ def _yaml_to_script(text: str) -> str:
     The script exits at the first failing command, as a CI job does. The ``env`` entries and the defaults of ``inputs``
     become shell variables. See "Workflow syntax" in GitHub's documentation.
     """
-    import yaml  # Imported lazily, because it is slow to load and most runbooks have no YAML.
-
-    from harness.util.yaml_loader import Loader
-
     try:
         if re.search(r"\*\w[^\n]*\*\w[^\n]*\*\w", text):  # Nested aliases can expand exponentially and exhaust memory.
             return ""

@@ -13,10 +13,9 @@ import itertools
 import re
 from collections.abc import Iterator
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from tree_sitter import Node, Parser, Tree
+lazy import tree_sitter_bash
+lazy from tree_sitter import Language, Node, Parser, Tree
 
 _DOLLAR_PLACEHOLDER = "\ue003"
 """A placeholder for a literal ``$`` that does not start an expansion."""
@@ -30,9 +29,6 @@ NODE_CACHE_SIZE = 16_384
 @lru_cache(maxsize=1)
 def _parser() -> Parser:
     """Create the parser. The grammar is imported lazily, when the first script is parsed."""
-    import tree_sitter_bash
-    from tree_sitter import Language, Parser
-
     return Parser(Language(tree_sitter_bash.language()))
 
 
