@@ -158,7 +158,7 @@ def test_runs_completed_before_worker_is_killed_are_counted(monkeypatch: pytest.
 @pytest.mark.slow
 @pytest.mark.parametrize("is_interrupted", [False, True], ids=["time is up", "Ctrl-C"])
 def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.MonkeyPatch, is_interrupted: bool) -> None:
-    """After the time limit, failures are still compared with control runs. After Ctrl-C, they count as failures."""
+    """After the time limit, failures are still compared with control runs. After Ctrl-C, they stay undecided."""
     stop = signals.StopFlag()
 
     def run(cases: Iterable[Case], *_: object) -> Iterator[RunSummary]:
@@ -181,7 +181,7 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
     )
     result = rehearse(removal_plan(), jobs=1, seconds=600.0, **SMALL_REHEARSAL)
     assert (result.tally.runs, result.tally.failed_runs, len(result.tally.attributed_failures)) == (
-        (2, 1, 0) if is_interrupted else (2, 0, 1)
+        (1, 0, 0) if is_interrupted else (2, 0, 1)
     )
     assert ([1] in map(numbers_in, result.stopped.split("; "))) == is_interrupted, (
         "the message counts the failures that were not compared"
