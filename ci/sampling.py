@@ -4,7 +4,8 @@
 servers are sampled even without the marker. The cases are ranked by a hash of their parameter IDs, so every commit runs
 the same cases, even if a file or function is renamed. A new case replaces at most one other case of its own function.
 
-``--tier ci`` selects from that sample the essential cases, and one case of every other function.
+``--tier ci`` selects from that sample the essential cases, and one case of every other function that
+``omitted-tests.txt`` does not list.
 
 ``OVN_SAMPLE=all`` and ``--tier nightly`` run every case. Any other value of ``OVN_SAMPLE`` selects a different sample.
 Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does.
@@ -31,6 +32,7 @@ VARIABLE = "OVN_SAMPLE"
 EVERY = "all"
 RELEASE_TESTS = "tests/migrations/test_released"
 """The prefix of the files that test the stored files of earlier releases."""
+OMITTED_TESTS = Path(__file__).with_name("omitted-tests.txt")
 FILE = "sampled.json"
 """The file in the ``--ovn-report`` directory that holds the counts."""
 
@@ -88,6 +90,10 @@ def is_essential(item: pytest.Item) -> bool:
     return item.nodeid.startswith(RELEASE_TESTS) and RELEASES[-1] in item.name
 
 
+def list_omitted_functions() -> list[str]:
+    return [line for line in OMITTED_TESTS.read_text(encoding="utf-8").splitlines() if not line.startswith("#")]
+
+
 def find_omitted_in_ci(sample: list[pytest.Item], salt: str) -> set[pytest.Item]:
     """Return the cases of ``sample`` that CI leaves to ``make test-all``."""
     functions: dict[tuple[str, str | None], list[pytest.Item]] = defaultdict(list)
@@ -95,10 +101,11 @@ def find_omitted_in_ci(sample: list[pytest.Item], salt: str) -> set[pytest.Item]
         if tier_of(item) is Tier.ALL:
             functions[item.nodeid.partition("[")[0], backend_of(item)].append(item)
     omitted: set[pytest.Item] = set()
-    for cases in functions.values():
+    too_slow = list_omitted_functions()
+    for (function, _), cases in functions.items():
         others = rank_cases([item for item in cases if not is_essential(item)], salt)
         has_essential_case = len(others) < len(cases)
-        omitted.update(others if has_essential_case else others[1:])
+        omitted.update(others if has_essential_case or function in too_slow else others[1:])
     return omitted
 
 

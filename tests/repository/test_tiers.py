@@ -6,7 +6,9 @@ import hypothesis
 import pytest
 from hypothesis import settings
 
+from ci import sampling
 from ci.tiers import mark_cases
+from tests.support.paths import ROOT
 from tests.support.releases import RELEASES
 
 pytest_plugins = ["pytester"]
@@ -96,6 +98,17 @@ def test_ci_tier_selects_one_case_of_every_slow_function(suite: pytest.Pytester)
 def test_ci_tier_selects_whole_sample_of_marked_function(suite: pytest.Pytester, marker: str) -> None:
     edit_suite(suite, "def test_many", f"@pytest.mark.{marker}\ndef test_many")
     assert select(suite, "--tier", "ci") == select(suite, "--tier", "rest")
+
+
+def test_only_ci_tier_omits_listed_function(suite: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sampling, "list_omitted_functions", lambda: ["tests/test_suite.py::test_slow"])
+    assert "test_slow" in select(suite, "--tier", "rest") - select(suite, "--tier", "ci")
+
+
+def test_omitted_functions_exist() -> None:
+    for line in sampling.list_omitted_functions():
+        path, _, name = line.partition("::")
+        assert f"\ndef {name}(" in (ROOT / path).read_text(encoding="utf-8"), line
 
 
 def test_ci_tier_selects_function_on_each_backend(suite: pytest.Pytester) -> None:
