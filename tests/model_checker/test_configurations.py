@@ -336,7 +336,7 @@ def test_canonical_state_is_independent_of_server_names() -> None:
 @pytest.mark.slow
 def test_certificate_digest_is_independent_of_hash_seed() -> None:
     code = (
-        "from bench.model_checker.checker import *; from harness.model_checker.model import Bounds;"
+        "from bench.model_checker.checker import *; from bench.model_checker.model import Bounds;"
         "print(explore(GATED, Bounds(members=4, terms=2)).digest)"
     )
     digests = {
