@@ -30,7 +30,7 @@ from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.pod_ports import RealPodPorts
 from tests.support.truth.explained_commands import read_explained_command
-from tests.support.truth.printed_commands import A, B, C, D, find_kubectl_command
+from tests.support.truth.printed_commands import A, B, C, D
 
 pytestmark = [pytest.mark.slow, needs_kubectl]
 NB = Database.NB
@@ -141,7 +141,7 @@ def test_printed_commands_delete_only_outdated_ports(lab):
     assert ports.create_pod("new", "10.16.0.2")
     checks = read_checks(lab, "PORTS", "verify")
     (shared,) = (check for check in checks if check["verdict"] == "refused")
-    run_printed(lab, find_kubectl_command(shared["todo"]).replace("PORT", "job.default"))
+    run_printed(lab, shared["commands"][0].replace("PORT", "job.default"))
     (outdated,) = read_checks(lab, "PORTS", "verify")
     run_printed(lab, *outdated["commands"])
     assert list(ports.read_ports()) == ["new.default"]
