@@ -231,8 +231,9 @@ def test_mutations_are_listed_per_step_with_unique_names():
             mutations.apply_mutation(plan, text, HEALTHY_VIEW)
 
 
-def test_saved_repair_is_planned_again_if_its_server_needs_other_steps():
+@pytest.mark.parametrize("kick", [KICK, steps.RemoveStale(KICK.database, "c", KICK.address)])
+def test_saved_repair_is_planned_again_if_its_server_needs_other_steps(kick):
     set_aside = steps.SetAside(KICK.database, "c", KICK.address, "/etc/origin/ovn")
-    plans = [plan_of(KICK), plan_of(set_aside), plan_of(KICK, set_aside)]
+    plans = [plan_of(kick), plan_of(set_aside), plan_of(kick, set_aside)]
     for saved, fresh in permutations(plans, 2):
         assert reuse_saved_plan(saved, fresh, HEALTHY_VIEW) is fresh

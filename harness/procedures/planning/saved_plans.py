@@ -7,7 +7,14 @@ from harness.cluster import ClusterView, Workload
 from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
-from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts, SetAside
+from harness.procedures.steps import (
+    AwaitInOrder,
+    CompactLog,
+    ReconnectAgents,
+    RemoveOutdatedPorts,
+    RemoveStale,
+    SetAside,
+)
 from harness.procedures.steps.base import Removal
 
 _NO_COMPACTION_NOTE = (
@@ -74,7 +81,7 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     if plan.verb == PlanVerb.RESTORE:  # The steps for the clients do not change which data is restored.
         changed.discard((None, None, None))
     # A repair may need either of these steps for a server without the other, and `changed` cannot tell them apart.
-    kicked = {(step.database, step.address) for step in plan.steps if isinstance(step, Removal)}
+    kicked = {(step.database, step.address) for step in plan.steps if isinstance(step, Removal | RemoveStale)}
     set_aside = {(step.database, step.address) for step in plan.steps if isinstance(step, SetAside)}
     for step in plan.steps:
         view = step.after(view)
