@@ -8,7 +8,8 @@ the same cases, even if a file or function is renamed. A new case replaces at mo
 ``omitted-tests.txt`` does not list.
 
 ``OVN_SAMPLE=all`` and ``--tier nightly`` run every case. Any other value of ``OVN_SAMPLE`` selects a different sample.
-Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does.
+Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does,
+except with ``--tier ci``.
 """
 
 import hashlib
