@@ -72,7 +72,7 @@ def outputs(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
         results["follower-not-queried"] = export(*options)
         server.exec = respond_as_healthy_cluster(1)
         results["leader-not-queried"] = export(*options)
-        server.exec = lambda socket, _command: socket.end(1)
+        server.exec = lambda socket, _command: socket.fail("container not running")
         results["all-down"] = export(*options)
         del server.objects[DEPLOYMENT]
         results["failed"] = export(*options)

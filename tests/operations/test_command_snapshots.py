@@ -126,6 +126,7 @@ def read_help(name: str) -> str:
 
 
 @pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
+@pytest.mark.essential
 def test_help_matches_snapshot(name: str) -> None:
     path = name if name == "ovnswap" else f"ovnswap {name}"
     # Subcommands share most options, so each paragraph or option is recorded only where it first appears.
