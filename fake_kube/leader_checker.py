@@ -1,7 +1,7 @@
 """Model kube-ovn-leader-checker, which runs in each ovn-central pod and maintains the pod's leader labels.
 
 In some releases, it also saves each server's Raft header (the cluster ID and server ID) to a file, and terminates the
-pod if it detects a problem. It is the start script's foreground process (:class:`fake_kube.start_script.Serve`).
+pod if it detects a problem. It is the start script's foreground process (:class:`fake_kube.script_requests.Serve`).
 Source: pkg/ovn_leader_checker/ovn.go in kubeovn/kube-ovn.
 """
 

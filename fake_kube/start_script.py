@@ -1,8 +1,7 @@
 """The logic of ovn-central's start script (start-db.sh), without its side effects.
 
 :func:`start_script` yields requests and receives their results. The caller owns the files, servers and clock, and does
-the waiting for requests that have a timeout. Addresses are plain IPs as in NODE_IPS, ``db`` is ``"nb"`` or ``"sb"``,
-and times are in seconds.
+the waiting for requests that have a timeout. :mod:`fake_kube.script_requests` defines the requests.
 
 Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8). fake_kube/README.md describes the script of each
 release.
@@ -30,286 +29,46 @@ After a failure to create a file, the model exits 30 s earlier than the script. 
 write of OVN_VERSION_COMPATIBILITY, but does not append that write to the log.
 """
 
-from collections.abc import Callable, Generator, Mapping
-from dataclasses import dataclass
-from enum import Enum
+from collections.abc import Generator, Mapping
 from typing import Any
 
 from fake_kube.profile import KubeOvnProfile, ScriptGeneration
-from fake_kube.runtime import Clock, Timer
+from fake_kube.script_requests import (
+    DATABASE_NAMES,
+    INCOMPLETE_HEADER,
+    ArchiveFile,
+    AwaitConnected,
+    ConvertStandalone,
+    CreateCluster,
+    CreateStandalone,
+    DeleteFile,
+    FileInspection,
+    FileKind,
+    FixCluster,
+    InspectFile,
+    JoinCluster,
+    LeaderQueryResult,
+    Print,
+    QueryClusterIds,
+    QueryLeader,
+    RaftHeaderFile,
+    Rejoin,
+    Request,
+    ScriptCoroutine,
+    Serve,
+    SetVersionCompatibility,
+    SleepFor,
+    StartNorthd,
+    StartServer,
+    StopAll,
+    WriteGlobal,
+    is_usable_id,
+)
 
-QUERY_TIMEOUT = 10.0
-CONNECT_TIMEOUT = 30.0
-NBCTL_CONNECT_TIMEOUT = 1.0
-"""The seconds after which ``ovn-nbctl`` gives up on an address that drops its packets (lib/reconnect.c in OVS)."""
 VERSION_COMPATIBILITY = "OVN_VERSION_COMPATIBILITY"
 NO_TLS_KEYS = "ovn-nbctl: database connection failed (Protocol not available)"
-INCOMPLETE_HEADER = "ovsdb-tool: the saved Raft header lacks the cluster ID or the server ID"
-
-
-class FileKind(Enum):
-    """The kind of file at the database path. ``GARBAGE`` is a file that is not the expected OVSDB database."""
-
-    MISSING = "missing"
-    GARBAGE = "garbage"
-    STANDALONE = "standalone"
-    CLUSTERED = "clustered"
-
-
-@dataclass(frozen=True, slots=True)
-class RaftHeaderFile:
-    """The content of a header file (``.hdr``), in which some Kube-OVN releases save a server's Raft identity.
-
-    ``cid`` is the cluster ID and ``sid`` is the server ID. An ID is unusable if it is empty or all zeros.
-    """
-
-    cid: str
-    sid: str
-
-    @property
-    def is_complete(self) -> bool:
-        """Whether both IDs are usable, as ``ovsdb-tool rejoin-cluster`` requires."""
-        return is_usable_id(self.cid) and is_usable_id(self.sid)
-
-
-@dataclass(frozen=True, slots=True)
-class FileInspection:
-    """The result of :class:`InspectFile`. Except for ``kind`` and ``header``, the fields describe a clustered file.
-
-    Attributes:
-        joined: Whether the file's server has finished joining its cluster.
-        age: The seconds since the inode was created, or infinity if the file system has no birth time.
-        healthy: Whether ``ovsdb-tool check-cluster`` accepts the file. It does so even if the server has left.
-        left: Whether the file records that its server has left the cluster.
-        sid: The server ID, or "" if it is unreadable.
-        header: The content of the header file (``.hdr``) next to the database, or None if there is none.
-    """
-
-    kind: FileKind
-    joined: bool = True
-    age: float = float("inf")
-    healthy: bool = True
-    left: bool = False
-    sid: str = ""
-    header: RaftHeaderFile | None = None
-
-
-class LeaderQueryResult(Enum):
-    """The result of :class:`QueryLeader`. REFUSED arrives immediately, and TIMEOUT after the request's timeout."""
-
-    LEADER = "leader"
-    NOT_LEADER = "not leader"
-    REFUSED = "refused"
-    TIMEOUT = "timeout"
-
-
-@dataclass(frozen=True, slots=True)
-class InspectFile:
-    """A request to inspect a database file and its header file (``.hdr``). The result is a :class:`FileInspection`."""
-
-    db: str
-
-
-@dataclass(frozen=True, slots=True)
-class QueryLeader:
-    """A request to check whether the server at ``address`` is the leader.
-
-    The result is a :class:`LeaderQueryResult`, within ``timeout`` seconds.
-    """
-
-    address: str
-    db: str
-    timeout: float = QUERY_TIMEOUT
-
-
-@dataclass(frozen=True, slots=True)
-class QueryClusterIds:
-    """A request for the servers' cluster IDs. The result is a tuple of distinct IDs, empty if no server responds.
-
-    The addresses are queried one after another. Each unresponsive one takes :data:`QUERY_TIMEOUT`.
-    """
-
-    db: str
-    addresses: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class DeleteFile:
-    """A request to delete the database file, or its header file (``.hdr``) if ``header`` is set. It has no result."""
-
-    db: str
-    header: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ArchiveFile:
-    """A request to rename the database file to a backup name. It has no result.
-
-    If ``header`` is set, the header file (``.hdr``) is renamed instead.
-    """
-
-    db: str
-    header: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class FixCluster:
-    """A request to run ``ovsdb-tool fix-cluster``. The result is whether the file is now healthy."""
-
-    db: str
-
-
-@dataclass(frozen=True, slots=True)
-class CreateCluster:
-    """A request to create the first file of a new cluster. The result is an error message, empty on success."""
-
-    db: str
-
-
-@dataclass(frozen=True, slots=True)
-class CreateStandalone:
-    """A request to create an empty standalone database if the file is missing, used when NODE_IPS is empty.
-
-    The result is an error message, empty on success.
-    """
-
-    db: str
-
-
-@dataclass(frozen=True, slots=True)
-class JoinCluster:
-    """A request to replace the database file with an empty one that joins the cluster through ``remotes``.
-
-    If ``sid`` is given, the server keeps that ID. The result is an error message, empty on success. ``ovsdb-tool``
-    rejects the local address as a remote.
-    """
-
-    db: str
-    remotes: tuple[str, ...]
-    cid: str | None = None
-    sid: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Rejoin:
-    """A request to re-create the database file with the cluster ID and server ID from its header file (``.hdr``).
-
-    The server then rejoins the cluster through ``remotes``. The result is an error message, empty on success.
-    """
-
-    db: str
-    remotes: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class ConvertStandalone:
-    """A request to back up a standalone database and convert it to a new cluster.
-
-    The result is an error message, empty on success.
-    """
-
-    db: str
-
-
-@dataclass(frozen=True, slots=True)
-class StartServer:
-    """A request to start ovsdb-server. ``bootstrap`` means that it is not given a remote address to join through.
-
-    The result is the server's error message, empty on success.
-    """
-
-    db: str
-    bootstrap: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class AwaitConnected:
-    """A request to wait up to ``timeout`` seconds for the local server to connect. The result is whether it did."""
-
-    db: str
-    timeout: float = CONNECT_TIMEOUT
-
-
-@dataclass(frozen=True, slots=True)
-class WriteGlobal:
-    """A request to set options in NB_Global or SB_Global, for each of ``databases``, through the local server.
-
-    The result is an error message, empty on success. On the ``sim`` backend, the call fails immediately if that server
-    is down or disconnected from its cluster. On the ``ovsdb`` backend, it can block indefinitely without quorum.
-    """
-
-    databases: tuple[str, ...] = ("nb", "sb")
-
-
-@dataclass(frozen=True, slots=True)
-class SetVersionCompatibility:
-    """The leader-only ``ovn-nbctl`` calls that set the NB_Global option ``version_compatibility`` to ``value``.
-
-    The script first reads the option, and writes it if that fails or the option is missing. Otherwise, see
-    :attr:`KubeOvnProfile.rewrites_version_compatibility`. Each call tries every address once, in random order, and does
-    not wait for an election. The result is empty on success, or an error message if a call other than the first finds
-    no leader of nb among ``addresses``.
-    """
-
-    addresses: tuple[str, ...]
-    value: str
-
-
-@dataclass(frozen=True, slots=True)
-class StartNorthd:
-    """A request to start ovn-northd for ``addresses``, or for the local sockets if empty. The result is ignored."""
-
-    addresses: tuple[str, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class StopAll:
-    """A request to stop northd and both servers with ``ovn-ctl stop_northd``. The result is ignored."""
-
-
-@dataclass(frozen=True, slots=True)
-class Print:
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class SleepFor:
-    seconds: float
-
-
-@dataclass(frozen=True, slots=True)
-class Serve:
-    """A request to run the leader checker in the foreground. It completes, ending the script, if the checker exits."""
-
-
-type Request = (
-    InspectFile
-    | QueryLeader
-    | QueryClusterIds
-    | DeleteFile
-    | ArchiveFile
-    | FixCluster
-    | CreateCluster
-    | CreateStandalone
-    | JoinCluster
-    | Rejoin
-    | ConvertStandalone
-    | StartServer
-    | AwaitConnected
-    | WriteGlobal
-    | SetVersionCompatibility
-    | StartNorthd
-    | StopAll
-    | Print
-    | SleepFor
-    | Serve
-)
-type ScriptCoroutine = Generator[Request, Any, int]
-
-
 LOOKUP_ATTEMPTS = 7
 LOOKUP_PAUSE = 10.0
-DATABASE_NAMES = ("nb", "sb")
 
 
 class _Exit(Exception):
@@ -558,107 +317,3 @@ def _live_cluster_id(db: str, others: tuple[str, ...]) -> Generator[Request, Any
         if cluster_ids:
             return cluster_ids[0]
     return None
-
-
-def is_usable_id(identity: str) -> bool:
-    """Return whether an ID is neither empty nor all zeros."""
-    return bool(identity.strip("0-"))
-
-
-class ScriptRunner:
-    """Runs a start script generator, by executing each request that it yields and sending back the result.
-
-    ``perform(request, on_result)`` executes one request and calls ``on_result``, synchronously or later. It receives
-    every request except :class:`SleepFor`, including :class:`Print` and :class:`Serve`. ``exited`` receives the exit
-    code, and is never called from within the constructor.
-    """
-
-    def __init__(
-        self,
-        clock: Clock,
-        script: ScriptCoroutine,
-        perform: Callable[[Request, Callable[[object], None]], None],
-        exited: Callable[[int], None],
-    ) -> None:
-        self._clock = clock
-        self._script: ScriptCoroutine | None = script
-        self._perform = perform
-        self._exited = exited
-        self._request_serial = 0
-        self._results: list[object] = [None]
-        self._advancing = False
-        self._timer: Timer | None = clock.call_later(0, self._advance)
-
-    @property
-    def running(self) -> bool:
-        return self._script is not None
-
-    def stop(self) -> None:
-        """Kill the script. Late results are ignored, and ``exited`` is not called."""
-        self._script = None
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
-    def _advance(self) -> None:
-        """Run the script while results are available. A loop avoids recursion when ``perform`` is synchronous."""
-        if self._advancing:
-            return
-        self._advancing = True
-        try:
-            while self._script is not None and self._results:
-                result = self._results.pop()
-                try:
-                    request = self._script.send(result)
-                except StopIteration as end:
-                    self._script = None
-                    self._exited(end.value)
-                    return
-                self._dispatch(request)
-        finally:
-            self._advancing = False
-
-    def _dispatch(self, request: Request) -> None:
-        self._request_serial += 1
-        serial = self._request_serial
-
-        def on_result(value: object) -> None:
-            if self._script is not None and serial == self._request_serial:
-                self._request_serial += 1
-                self._results.append(value)
-                self._advance()
-
-        if isinstance(request, SleepFor):
-            self._timer = self._clock.call_later(request.seconds, lambda: on_result(None))
-        else:
-            self._perform(request, on_result)
-
-
-@dataclass(frozen=True, slots=True)
-class HealthFacts:
-    """The ``Status:`` and ``Role:`` lines of one server's ``cluster/status``, as printed."""
-
-    status: str
-    role: str
-
-
-def is_central_healthy(
-    statuses: Mapping[str, HealthFacts | None], profile: KubeOvnProfile, *, processes_run: bool = True
-) -> bool:
-    """Return whether the health probe passes, given the statuses of ``nb`` and ``sb``.
-
-    ``processes_run`` is whether northd and both servers are running. The start script starts northd last. A status of
-    None represents an error, such as ``unknown cluster``. Before Kube-OVN 1.17 (the development branch), a joining
-    server passes, so a Ready pod is not necessarily a member.
-    """
-    if not (processes_run and profile.health_checks_status):
-        return processes_run
-    return all(_is_server_healthy(statuses.get(db), profile) for db in ("nb", "sb"))
-
-
-def _is_server_healthy(facts: HealthFacts | None, profile: KubeOvnProfile) -> bool:
-    if facts is None or "failed" in facts.status:
-        return False
-    if "disconnected" in facts.status and facts.role == "candidate":
-        return False
-    return profile.joining_is_healthy or "joining" not in facts.status

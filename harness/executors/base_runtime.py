@@ -9,13 +9,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
-from fake_kube import start_script as start_script_model
+from fake_kube import script_requests
 from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderCheckerHooks, PeerObservation
 from fake_kube.objects import Pod, container_env
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock, ProbeKind, Timer
-from fake_kube.start_script import ScriptRunner, start_script
+from fake_kube.script_runner import ScriptRunner
+from fake_kube.start_script import start_script
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
@@ -182,7 +183,7 @@ class BaseContainer[M: BaseMachine](ABC):
         """
 
     @abstractmethod
-    def _handle_request(self, request: start_script_model.Request, answer: ResultCallback) -> None:
+    def _handle_request(self, request: script_requests.Request, answer: ResultCallback) -> None:
         """Execute a request from the start script, and pass the result to ``answer``, possibly asynchronously."""
 
     @abstractmethod

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from fake_kube.start_script import NBCTL_CONNECT_TIMEOUT
+from fake_kube.script_requests import NBCTL_CONNECT_TIMEOUT
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("ovn-nbctl") is None, reason="needs ovn-nbctl")]
 

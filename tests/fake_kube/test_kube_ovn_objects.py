@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 import pytest
 
+from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.kube_ovn import install
 from fake_kube.leader_checker import LeaderChecker, LeaderCheckerHooks, LeaderFlags, PeerObservation
 from fake_kube.objects import KubeError, Pod, ProbeSpec, Template, container_env, resolve_int_or_percent
 from fake_kube.profile import DuplicateLeader, ScriptGeneration, kube_ovn_profile, kubernetes_profile
-from fake_kube.start_script import HealthFacts, is_central_healthy
 from tests.support.fake_kube.cluster import LABEL, Lab
 from tests.support.fake_kube.commands import daemonset, deployment
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
-from fake_kube.start_script import (
+from fake_kube.script_requests import (
     ArchiveFile,
     AwaitConnected,
     ConvertStandalone,
@@ -25,15 +25,15 @@ from fake_kube.start_script import (
     RaftHeaderFile,
     Rejoin,
     Request,
-    ScriptRunner,
     Serve,
     SleepFor,
     StartNorthd,
     StartServer,
     StopAll,
     WriteGlobal,
-    start_script,
 )
+from fake_kube.script_runner import ScriptRunner
+from fake_kube.start_script import start_script
 from tests.support.fake_kube.cluster import VirtualClock
 
 NO_HEADER = kube_ovn_profile("v1.13.15")

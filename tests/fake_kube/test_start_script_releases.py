@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 import pytest
 
 from ci.kind import release_rules
-from fake_kube import start_script
+from fake_kube import script_requests, start_script
 from fake_kube.profile import kube_ovn_profile
-from fake_kube.start_script import FileInspection, FileKind, RaftHeaderFile
+from fake_kube.script_requests import FileInspection, FileKind, RaftHeaderFile
 from tests.support.paths import ROOT
 
 IMAGE = ROOT / "ci" / "kind" / "image"
@@ -45,13 +45,13 @@ class Start:
 
 
 ACTIONS = {
-    start_script.ArchiveFile: "archive_file",
-    start_script.DeleteFile: "remove_file",
-    start_script.CreateCluster: "create_cluster",
-    start_script.ConvertStandalone: "convert_standalone",
-    start_script.JoinCluster: "join_cluster",
-    start_script.Rejoin: "rejoin",
-    start_script.Serve: "serve",
+    script_requests.ArchiveFile: "archive_file",
+    script_requests.DeleteFile: "remove_file",
+    script_requests.CreateCluster: "create_cluster",
+    script_requests.ConvertStandalone: "convert_standalone",
+    script_requests.JoinCluster: "join_cluster",
+    script_requests.Rejoin: "rejoin",
+    script_requests.Serve: "serve",
 }
 
 
@@ -69,15 +69,15 @@ def run_model(start: Start) -> list[str]:
         if type(request) in ACTIONS:
             actions.append(ACTIONS[type(request)])
             files["nb"] = (
-                MISSING if isinstance(request, (start_script.ArchiveFile, start_script.DeleteFile)) else MEMBER
+                MISSING if isinstance(request, (script_requests.ArchiveFile, script_requests.DeleteFile)) else MEMBER
             )
-        elif isinstance(request, start_script.InspectFile):
+        elif isinstance(request, script_requests.InspectFile):
             response = files[request.db]
-        elif isinstance(request, start_script.QueryLeader) and request.address == start.leader:
-            response = start_script.LeaderQueryResult.LEADER
-        elif isinstance(request, start_script.StartServer) and files[request.db] is GARBAGE:
+        elif isinstance(request, script_requests.QueryLeader) and request.address == start.leader:
+            response = script_requests.LeaderQueryResult.LEADER
+        elif isinstance(request, script_requests.StartServer) and files[request.db] is GARBAGE:
             response = "unexpected file format"
-        elif isinstance(request, start_script.WriteGlobal) and start.disconnected in request.databases:
+        elif isinstance(request, script_requests.WriteGlobal) and start.disconnected in request.databases:
             response = "database connection failed"
 
 

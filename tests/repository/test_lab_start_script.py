@@ -16,18 +16,11 @@ from typing import Any
 import pytest
 
 from ci.kind import release_rules
-from fake_kube import start_script as start_script_model
+from fake_kube import script_requests
+from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
-from fake_kube.start_script import (
-    FileInspection,
-    FileKind,
-    HealthFacts,
-    LeaderQueryResult,
-    RaftHeaderFile,
-    Request,
-    is_central_healthy,
-    start_script,
-)
+from fake_kube.script_requests import FileInspection, FileKind, LeaderQueryResult, RaftHeaderFile, Request
+from fake_kube.start_script import start_script
 from tests.support.paths import ROOT
 
 IMAGE = ROOT / "ci" / "kind" / "image"
@@ -152,45 +145,45 @@ def _with_header(file: FileInspection, header: RaftHeaderFile | None) -> FileIns
 def format_request(request: Request) -> str:  # noqa: PLR0911, PLR0912
     """Convert a request of fake_kube's script to the equivalent function call in ``decisions.sh``."""
     match request:
-        case start_script_model.InspectFile(db=db):
+        case script_requests.InspectFile(db=db):
             return f"file_state {db}"
-        case start_script_model.QueryLeader(address=address, db=db):
+        case script_requests.QueryLeader(address=address, db=db):
             return f"leads {address} {db}"
-        case start_script_model.QueryClusterIds(db=db, addresses=addresses):
+        case script_requests.QueryClusterIds(db=db, addresses=addresses):
             return " ".join(["live_cluster_ids", db, *addresses])
-        case start_script_model.DeleteFile(db=db, header=False):
+        case script_requests.DeleteFile(db=db, header=False):
             return f"remove_file {db}"
-        case start_script_model.ArchiveFile(db=db, header=header):
+        case script_requests.ArchiveFile(db=db, header=header):
             return f"{'archive_header' if header else 'archive_file'} {db}"
-        case start_script_model.FixCluster(db=db):
+        case script_requests.FixCluster(db=db):
             return f"fix_cluster {db}"
-        case start_script_model.CreateCluster(db=db):
+        case script_requests.CreateCluster(db=db):
             return f"create_cluster {db}"
-        case start_script_model.CreateStandalone(db=db):
+        case script_requests.CreateStandalone(db=db):
             return f"create_standalone {db}"
-        case start_script_model.ConvertStandalone(db=db):
+        case script_requests.ConvertStandalone(db=db):
             return f"convert_standalone {db}"
-        case start_script_model.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
+        case script_requests.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
             return " ".join(["join_cluster", db, cid or "-", sid or "-", *remotes])
-        case start_script_model.Rejoin(db=db, remotes=remotes):
+        case script_requests.Rejoin(db=db, remotes=remotes):
             return " ".join(["rejoin", db, *remotes])
-        case start_script_model.StartServer(db=db, bootstrap=bootstrap):
+        case script_requests.StartServer(db=db, bootstrap=bootstrap):
             return f"start_server {db} {'bootstrap' if bootstrap else '-'}"
-        case start_script_model.AwaitConnected(db=db):
+        case script_requests.AwaitConnected(db=db):
             return f"await_connected {db}"
-        case start_script_model.SetVersionCompatibility(addresses=addresses, value=value):
+        case script_requests.SetVersionCompatibility(addresses=addresses, value=value):
             return " ".join(["set_version_compatibility", value, *addresses])
-        case start_script_model.WriteGlobal():
+        case script_requests.WriteGlobal():
             return "write_global"
-        case start_script_model.StartNorthd(addresses=addresses):
+        case script_requests.StartNorthd(addresses=addresses):
             return " ".join(["start_northd", *addresses])
-        case start_script_model.StopAll():
+        case script_requests.StopAll():
             return "stop_all"
-        case start_script_model.SleepFor(seconds=seconds):
+        case script_requests.SleepFor(seconds=seconds):
             return f"pause {seconds:g}"
-        case start_script_model.Serve():
+        case script_requests.Serve():
             return "serve"
-        case start_script_model.Print(text=text):
+        case script_requests.Print(text=text):
             return f"say {text}"
     raise AssertionError(request)
 

@@ -13,11 +13,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from fake_kube import start_script
+from fake_kube import script_requests
+from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.leader_checker import LeaderFlags, PeerObservation
 from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile
-from fake_kube.start_script import HealthFacts, is_central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import raft_address, split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
@@ -223,11 +223,11 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def query_peers(self, database: Database) -> PeerObservation:
         """Query the other addresses in NODE_IPS for leaders, and the local server for its member count. This blocks."""
-        limit = start_script.QUERY_TIMEOUT * self._scale
+        limit = script_requests.QUERY_TIMEOUT * self._scale
         others = [ip for ip in split_list(self.pod.env.get("NODE_IPS", "")) if ip != self.machine.address]
         results = {ip: self._query_leader(ip, database, limit) for ip in others}
-        leaders = tuple(ip for ip in others if results[ip] is start_script.LeaderQueryResult.LEADER)
-        failures = (start_script.LeaderQueryResult.REFUSED, start_script.LeaderQueryResult.TIMEOUT)
+        leaders = tuple(ip for ip in others if results[ip] is script_requests.LeaderQueryResult.LEADER)
+        failures = (script_requests.LeaderQueryResult.REFUSED, script_requests.LeaderQueryResult.TIMEOUT)
         servers = None
         with contextlib.suppress(OSError, jsonrpc.Refused):
             text = jsonrpc.send_control_command(
@@ -263,19 +263,19 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     # -- requests of the start script ---------------------------------------------------------------------------
 
-    def _handle_request(self, request: start_script.Request, on_result: ResultCallback) -> None:
+    def _handle_request(self, request: script_requests.Request, on_result: ResultCallback) -> None:
         match request:
-            case start_script.Print(text=text):
+            case script_requests.Print(text=text):
                 self.log_lines.append(text)
                 on_result(None)
-            case start_script.Serve():
+            case script_requests.Serve():
                 self.serving = True
-            case start_script.AwaitConnected(db=db, timeout=timeout):
+            case script_requests.AwaitConnected(db=db, timeout=timeout):
                 self._await_connected(Database(db), self._clock.now() + timeout, on_result)
-            case start_script.SetVersionCompatibility(addresses=addresses, value=value):
+            case script_requests.SetVersionCompatibility(addresses=addresses, value=value):
                 write = functools.partial(self._set_version_compatibility, addresses, value)
                 self._environment.workers.run(lambda: self._in_background(write, on_result))
-            case start_script.WriteGlobal(databases=databases):
+            case script_requests.WriteGlobal(databases=databases):
                 # The write can block indefinitely without quorum, so it must not occupy a thread of the worker pool.
                 write = functools.partial(self._write_global, databases)
                 threading.Thread(target=self._in_background, args=(write, on_result), daemon=True).start()
@@ -295,29 +295,29 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             return
         self._clock.call_later(0, lambda: on_result(value))
 
-    def _execute(self, request: start_script.Request) -> object:
+    def _execute(self, request: script_requests.Request) -> object:
         if self.has_exited:
             raise Over
         db = Database(getattr(request, "db", "nb"))  # Some requests do not refer to a database.
         path = self.machine.header_path(db) if getattr(request, "header", False) else self.machine.database_path(db)
         aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
         match request:
-            case start_script.InspectFile():
+            case script_requests.InspectFile():
                 return self._file_state(db)
-            case start_script.QueryLeader(address=address, timeout=timeout):
+            case script_requests.QueryLeader(address=address, timeout=timeout):
                 return self._query_leader(address, db, timeout * self._scale)
-            case start_script.QueryClusterIds(addresses=addresses):
+            case script_requests.QueryClusterIds(addresses=addresses):
                 return self._live_cluster_ids(db, addresses)
-            case start_script.DeleteFile():
+            case script_requests.DeleteFile():
                 path.unlink(missing_ok=True)
-            case start_script.ArchiveFile():
+            case script_requests.ArchiveFile():
                 with contextlib.suppress(FileNotFoundError):
                     path.rename(aside)
-            case start_script.FixCluster():
+            case script_requests.FixCluster():
                 return False  # The upstream ovsdb-tool has no fix-cluster command.
-            case start_script.CreateCluster():
+            case script_requests.CreateCluster():
                 return self._create_cluster(db, schema_path(db))
-            case start_script.CreateStandalone():
+            case script_requests.CreateStandalone():
                 return (
                     ""
                     if path.exists()
@@ -325,17 +325,17 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
                         self.processes.run_tool("ovsdb-tool", "create", str(path), str(schema_path(db)))
                     )
                 )
-            case start_script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
+            case script_requests.JoinCluster(remotes=remotes, cid=cid, sid=sid):
                 return self._join(db, remotes, cid, sid)
-            case start_script.Rejoin(remotes=remotes):
+            case script_requests.Rejoin(remotes=remotes):
                 return self._rejoin(db, remotes)
-            case start_script.ConvertStandalone():
+            case script_requests.ConvertStandalone():
                 return self._create_cluster(db, path.rename(aside))
-            case start_script.StartServer():
+            case script_requests.StartServer():
                 return self._start_server(db)
-            case start_script.StartNorthd(addresses=addresses):
+            case script_requests.StartNorthd(addresses=addresses):
                 self._northd = self.processes.start(northd_command(self.machine, addresses), log="ovn-northd.out")
-            case start_script.StopAll():
+            case script_requests.StopAll():
                 self.processes.stop()
             case _:
                 raise NotImplementedError(f"unsupported start script request: {request}")
@@ -343,22 +343,22 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     # -- files --------------------------------------------------------------------------------------------------
 
-    def _file_state(self, db: Database) -> start_script.FileInspection:
+    def _file_state(self, db: Database) -> script_requests.FileInspection:
         header = self._read_header(db)
         path = self.machine.database_path(db)
         log = database_files.read(path)
         if log is None:
-            return start_script.FileInspection(start_script.FileKind.MISSING, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.MISSING, header=header)
         if log.format is database_files.Format.OTHER or log.name != db.schema:
-            return start_script.FileInspection(start_script.FileKind.GARBAGE, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.GARBAGE, header=header)
         if log.format is database_files.Format.STANDALONE:
-            return start_script.FileInspection(start_script.FileKind.STANDALONE, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.STANDALONE, header=header)
         verdict = self.processes.run_tool("ovsdb-tool", "check-cluster", str(path))
         # %W is the inode's birth time, or 0 if that is unknown.
         birth = self.processes.run_tool("stat", "-c", "%.6W", str(path))
         born = float(birth.out) if birth.code == 0 else 0.0
-        return start_script.FileInspection(
-            start_script.FileKind.CLUSTERED,
+        return script_requests.FileInspection(
+            script_requests.FileKind.CLUSTERED,
             joined="has not joined the cluster" not in verdict.error,
             age=max(0.0, time.time() - born) / self._scale if born else math.inf,
             healthy=verdict.code == 0,
@@ -367,16 +367,16 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             header=header,
         )
 
-    def _read_header(self, db: Database) -> start_script.RaftHeaderFile | None:
+    def _read_header(self, db: Database) -> script_requests.RaftHeaderFile | None:
         try:
             content = self.machine.header_path(db).read_text(encoding="utf-8")
         except OSError:
             return None
         try:
             saved = json.loads(content)
-            return start_script.RaftHeaderFile(str(saved["cluster_id"]), str(saved["server_id"]))
+            return script_requests.RaftHeaderFile(str(saved["cluster_id"]), str(saved["server_id"]))
         except ValueError, KeyError, TypeError:
-            return start_script.RaftHeaderFile("", "")
+            return script_requests.RaftHeaderFile("", "")
 
     def _create_cluster(self, db: Database, contents: Path) -> str:
         timer = f"--election-timer={self._election_timer_ms}"
@@ -411,7 +411,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
     def _rejoin(self, db: Database, remotes: tuple[str, ...]) -> str:
         header = self._read_header(db)
         if header is None or not header.is_complete:
-            return start_script.INCOMPLETE_HEADER
+            return script_requests.INCOMPLETE_HEADER
         return self._join(db, remotes, header.cid, header.sid)
 
     # -- servers ------------------------------------------------------------------------------------------------
@@ -433,24 +433,24 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             raise Over
         return error
 
-    def _query_leader(self, address: str, db: Database, timeout: float) -> start_script.LeaderQueryResult:
+    def _query_leader(self, address: str, db: Database, timeout: float) -> script_requests.LeaderQueryResult:
         try:
             state = self.machine.query_server_state(db, address, timeout)
         except ConnectionRefusedError:
-            return start_script.LeaderQueryResult.REFUSED
+            return script_requests.LeaderQueryResult.REFUSED
         except OSError, jsonrpc.Refused:
-            return start_script.LeaderQueryResult.TIMEOUT
+            return script_requests.LeaderQueryResult.TIMEOUT
         return (
-            start_script.LeaderQueryResult.LEADER
+            script_requests.LeaderQueryResult.LEADER
             if state is not None and state.leader
-            else start_script.LeaderQueryResult.NOT_LEADER
+            else script_requests.LeaderQueryResult.NOT_LEADER
         )
 
     def _live_cluster_ids(self, db: Database, addresses: tuple[str, ...]) -> tuple[str, ...]:
         cluster_ids: dict[str, None] = {}
         for address in addresses:
             with contextlib.suppress(OSError, jsonrpc.Refused):
-                state = self.machine.query_server_state(db, address, start_script.QUERY_TIMEOUT * self._scale)
+                state = self.machine.query_server_state(db, address, script_requests.QUERY_TIMEOUT * self._scale)
                 if state is not None and state.cluster_id is not None:
                     cluster_ids[state.cluster_id] = None
         return tuple(cluster_ids)
@@ -486,7 +486,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         """
         remotes = ",".join(raft_address(address, Database.NB.client_port) for address in addresses)
         # Each unreachable address costs a connection timeout, which has to follow the scaled clock.
-        timeout = max(1, math.ceil(start_script.QUERY_TIMEOUT * len(addresses) * self._scale))
+        timeout = max(1, math.ceil(script_requests.QUERY_TIMEOUT * len(addresses) * self._scale))
         nbctl = ("ovn-nbctl", f"--timeout={timeout}", f"--db={remotes}")
         read = (*nbctl, "get", "NB_Global", ".", "options")
         if "version_compatibility=" in self.processes.run_tool(*read).out:

@@ -7,11 +7,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from fake_kube import start_script
+from fake_kube import script_requests
+from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.leader_checker import PeerObservation
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock
-from fake_kube.start_script import HealthFacts, LeaderQueryResult, is_central_healthy
+from fake_kube.script_requests import LeaderQueryResult
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
@@ -83,7 +84,9 @@ class RemoteQueries:
 
     # -- ovsdb-client -------------------------------------------------------------------------------------------
 
-    def query_leader(self, request: start_script.QueryLeader, on_result: ResultCallback, *, takes_time: bool) -> None:
+    def query_leader(
+        self, request: script_requests.QueryLeader, on_result: ResultCallback, *, takes_time: bool
+    ) -> None:
         """Query one server. If ``takes_time`` is set, the schedule chooses how long the query of a member takes."""
         database = Database(request.db)
 
@@ -102,7 +105,7 @@ class RemoteQueries:
         else:
             connect()
 
-    def query_cluster_ids(self, request: start_script.QueryClusterIds, on_result: ResultCallback) -> None:
+    def query_cluster_ids(self, request: script_requests.QueryClusterIds, on_result: ResultCallback) -> None:
         """Query each address in turn, and pass the distinct cluster IDs to ``on_result``."""
         database = Database(request.db)
         remaining = iter(request.addresses)
@@ -111,7 +114,7 @@ class RemoteQueries:
         def query_remaining() -> None:
             for address in remaining:
                 if self._read_role(address, database) is LeaderQueryResult.TIMEOUT:
-                    self._call_later(start_script.QUERY_TIMEOUT, query_remaining)
+                    self._call_later(script_requests.QUERY_TIMEOUT, query_remaining)
                     return
                 if (cluster_id := self._read_cluster_id(address, database)) is not None:
                     cluster_ids[cluster_id] = None
@@ -168,7 +171,7 @@ class RemoteQueries:
         address = remaining[index]
         try_next = partial(self._try_remotes, (*remaining[:index], *remaining[index + 1 :]), on_exit)
         if self._find_reachable(address) is None:
-            self._call_later(start_script.NBCTL_CONNECT_TIMEOUT, try_next)
+            self._call_later(script_requests.NBCTL_CONNECT_TIMEOUT, try_next)
             return
 
         # The kernel accepts connections for a frozen server, so only the inactivity probe detects it. The probe is sent
@@ -289,75 +292,75 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
 
     # -- requests of the start script ---------------------------------------------------------------------------
 
-    def _handle_request(self, request: start_script.Request, on_result: ResultCallback) -> None:
-        if isinstance(request, start_script.QueryLeader):
+    def _handle_request(self, request: script_requests.Request, on_result: ResultCallback) -> None:
+        if isinstance(request, script_requests.QueryLeader):
             self._query_leader(request, on_result)
-        elif isinstance(request, start_script.AwaitConnected):
+        elif isinstance(request, script_requests.AwaitConnected):
             self._await_connected(request, on_result)
-        elif isinstance(request, start_script.WriteGlobal):
+        elif isinstance(request, script_requests.WriteGlobal):
             on_result(self._write_global(request.databases))
-        elif isinstance(request, start_script.SetVersionCompatibility):
+        elif isinstance(request, script_requests.SetVersionCompatibility):
             self._queries.set_version_compatibility(request.addresses, on_result)
-        elif isinstance(request, start_script.QueryClusterIds):
+        elif isinstance(request, script_requests.QueryClusterIds):
             self._queries.query_cluster_ids(request, on_result)
-        elif isinstance(request, start_script.Serve):
+        elif isinstance(request, script_requests.Serve):
             self.serving = True
-        elif isinstance(request, start_script.StartServer) and (
+        elif isinstance(request, script_requests.StartServer) and (
             seconds := self.machine.load_seconds(Database(request.db))
         ):
             self._clock.call_later(seconds, lambda: self._finish_loading(request, on_result))
         else:
             on_result(self._execute_immediately(request))
 
-    def _finish_loading(self, request: start_script.StartServer, on_result: ResultCallback) -> None:
+    def _finish_loading(self, request: script_requests.StartServer, on_result: ResultCallback) -> None:
         if not self.has_exited:
             on_result(self._execute_immediately(request))
 
-    def _execute_immediately(self, request: start_script.Request) -> object:
+    def _execute_immediately(self, request: script_requests.Request) -> object:
         """Execute a request that completes immediately, and return its result."""
         match request:
-            case start_script.InspectFile(db=db):
+            case script_requests.InspectFile(db=db):
                 return self._file_state(Database(db))
-            case start_script.CreateCluster(db=db):
+            case script_requests.CreateCluster(db=db):
                 return self.machine.create(Database(db))
-            case start_script.ConvertStandalone(db=db):
+            case script_requests.ConvertStandalone(db=db):
                 return self.machine.create_from_converted(Database(db))
-            case start_script.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
+            case script_requests.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
                 return self.machine.join(Database(db), remotes, cid, sid)
-            case start_script.Rejoin(db=db, remotes=remotes):
+            case script_requests.Rejoin(db=db, remotes=remotes):
                 return self._rejoin(Database(db), remotes)
-            case start_script.StartServer(db=db):
+            case script_requests.StartServer(db=db):
                 return self.machine.start(Database(db))
-            case start_script.DeleteFile(db=db, header=header) | start_script.ArchiveFile(db=db, header=header):
+            case script_requests.DeleteFile(db=db, header=header) | script_requests.ArchiveFile(db=db, header=header):
                 if header:
                     self.machine.headers.pop(Database(db), None)
                 else:
                     self.machine.drop(Database(db))
-            case start_script.StartNorthd():
+            case script_requests.StartNorthd():
                 self.northd = True
-            case start_script.StopAll():
+            case script_requests.StopAll():
                 self._kill_processes()
-            case start_script.Print(text=text):
+            case script_requests.Print(text=text):
                 self.log_lines.append(text)
-            case start_script.FixCluster():
+            case script_requests.FixCluster():
                 return False  # The upstream ovsdb-tool has no fix-cluster command.
             case _:
                 return f"{type(request).__name__} needs a standalone database, which is not simulated"
         return None
 
-    def _file_state(self, database: Database) -> start_script.FileInspection:
+    def _file_state(self, database: Database) -> script_requests.FileInspection:
         saved = self.machine.headers.get(database)
-        header = start_script.RaftHeaderFile(*saved) if saved is not None else None
+        header = script_requests.RaftHeaderFile(*saved) if saved is not None else None
         disk = self.machine.disks.get(database)
         if database in self.machine.damaged:
-            return start_script.FileInspection(start_script.FileKind.GARBAGE, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.GARBAGE, header=header)
         if database in self.machine.converted:
-            return start_script.FileInspection(start_script.FileKind.STANDALONE, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.STANDALONE, header=header)
         if disk is None:
-            return start_script.FileInspection(start_script.FileKind.MISSING, header=header)
+            return script_requests.FileInspection(script_requests.FileKind.MISSING, header=header)
         age = (self.machine.world.clock.now - disk.birth_us) / MICROSECONDS_PER_SECOND
-        return start_script.FileInspection(
-            start_script.FileKind.CLUSTERED,
+        return script_requests.FileInspection(
+            script_requests.FileKind.CLUSTERED,
             joined=not disk.joining,
             age=age,
             healthy=disk.joining or disk.left or self.machine.is_file_healthy(database),
@@ -375,7 +378,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         machine = self._machines.find_by_address(address)
         return machine if machine is not None and self._machines.is_reachable(self.machine, machine) else None
 
-    def _query_leader(self, request: start_script.QueryLeader, on_result: ResultCallback) -> None:
+    def _query_leader(self, request: script_requests.QueryLeader, on_result: ResultCallback) -> None:
         # A lookup can miss a leader that moves between two queries. The first node of NODE_IPS then bootstraps a second
         # cluster if it lacks a file. Other nodes only join through another address, so their lookup takes no time.
         is_first = split_list(self.pod.env.get("NODE_IPS", ""))[:1] == (self.machine.address,)
@@ -391,7 +394,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
 
         self._clock.call_later(seconds, fire)
 
-    def _await_connected(self, request: start_script.AwaitConnected, on_result: ResultCallback) -> None:
+    def _await_connected(self, request: script_requests.AwaitConnected, on_result: ResultCallback) -> None:
         database = Database(request.db)
 
         def is_connected() -> bool:

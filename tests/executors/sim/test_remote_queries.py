@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from ci.pinned import V1_16_2
-from fake_kube import start_script
+from fake_kube import script_requests
 from fake_kube.profile import kube_ovn_profile
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
@@ -104,7 +104,7 @@ def test_option_write_fails_if_leader_is_lost_before_last_call(slow_call: int | 
 @pytest.mark.parametrize("fault", [FaultKind.NODE_DOWN, FaultKind.PAUSE])
 def test_cluster_id_lookup_waits_for_each_unresponsive_server(fault: FaultKind) -> None:
     client = Client()
-    request = start_script.QueryClusterIds("nb", addresses(D, A, E, C))
+    request = script_requests.QueryClusterIds("nb", addresses(D, A, E, C))
     cluster_id = client.lab.view().leader(NB)[1].cluster_id
     assert client.time(lambda on_result: client.queries.query_cluster_ids(request, on_result)) == ((cluster_id,), 0.0)
     client.inject(fault, D, E)
