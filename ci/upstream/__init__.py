@@ -1,0 +1,1 @@
+"""Compare ovnswap's model with a checkout of Kube-OVN. Start reading at :mod:`ci.upstream.checkout`."""
