@@ -13,6 +13,12 @@ V1_13_OVS_3_1 = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
 """The same release with the OVS of Debian 12, on which the tests with real servers run."""
 V1_16_2 = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5.4")
 """Kube-OVN v1.16.2 with the OVS that it ships. Its leader checker can end a container after a leadership transfer."""
+V1_15_39 = Versions(kubernetes=(1, 36), kube_ovn="v1.15.39", ovs="3.5.4")
+"""Kube-OVN v1.15.39. Its probes check the files, and one live peer is enough to rebuild a damaged file."""
+V1_16_24 = Versions(kubernetes=(1, 36), kube_ovn="v1.16.24", ovs="3.5.4")
+"""Kube-OVN v1.16.24. It rebuilds a damaged file only with a live quorum."""
+V1_17_6 = Versions(kubernetes=(1, 36), kube_ovn="v1.17.6", ovs="3.7.1")
+"""Kube-OVN v1.17.6 with the OVS that it ships. Use it for every test that does not concern another release."""
 
 FAULTS_OF_0_1 = (
     *("crash", "stop", "restart", "node-loss", "partition", "one-way", "nb-only", "sb-only", "bridge", "delay", "loss"),

@@ -1,7 +1,7 @@
 """Model kube-ovn-leader-checker, which runs in each ovn-central pod and maintains the pod's leader labels.
 
-In some releases, it also saves each server's Raft header (the cluster ID and server ID) to a file, and terminates the
-pod if it detects a problem. It is the start script's foreground process (:class:`fake_kube.script_requests.Serve`).
+In some releases, it also saves each server's Raft header (the cluster ID and server ID) to a file, kicks stale members,
+and terminates the pod if it detects a problem. It is the start script's foreground process.
 Source: pkg/ovn_leader_checker/ovn.go in kubeovn/kube-ovn.
 """
 
@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from fake_kube.cluster import Cluster
+from fake_kube.duplicate_members import DETECTIONS_BEFORE_KICK, MemberLine, find_stale_duplicate
 from fake_kube.objects import Pod
 from fake_kube.profile import DuplicateLeader, KubeOvnProfile, image_has_integrity_check
 from fake_kube.timers import Timers
@@ -47,13 +48,15 @@ class PeerObservation:
 
     ``leaders`` lists the other addresses in the pod's NODE_IPS whose servers also report being the leader. ``servers``
     is the number of servers in the local ``cluster/status``, or None if that is unavailable.
-    ``has_failed_query`` is whether any of the other addresses did not respond.
+    ``has_failed_query`` is whether any of the other addresses did not respond. ``members`` is the local server's
+    configuration. It is empty unless that server is a connected leader with no membership change in progress.
     """
 
     db: str
     leaders: tuple[str, ...] = ()
     servers: int | None = None
     has_failed_query: bool = False
+    members: tuple[MemberLine, ...] = ()
 
 
 type LeaderQuery = Callable[[Pod, Callable[[LeaderFlags | None], None]], None]
@@ -70,6 +73,7 @@ class LeaderCheckerHooks:
         write_header: Save the Raft headers (cluster ID and server ID) of both databases to their ``.hdr`` files.
         compact: Run ``ovsdb-server/compact`` on both servers.
         log: Append a line to the log of the pod's container.
+        kick: Run ``cluster/kick`` on the pod's server, for a database and a member.
     """
 
     ask_peers: Callable[[Pod, str, Callable[[PeerObservation], None]], None] | None = None
@@ -78,6 +82,7 @@ class LeaderCheckerHooks:
     write_header: Callable[[Pod], None] | None = None
     compact: Callable[[Pod], None] | None = None
     log: Callable[[Pod, str], None] | None = None
+    kick: Callable[[Pod, str, MemberLine], None] | None = None
 
 
 class LeaderChecker:
@@ -100,6 +105,8 @@ class LeaderChecker:
         self._hooks = hooks or LeaderCheckerHooks()
         self._timers = Timers(cluster.clock)
         self._strikes: dict[tuple[str, int, str], int] = {}
+        self._stale_members: dict[tuple[str, int, str], tuple[str, int]] = {}
+        """The stale member that each checker last found, and the number of consecutive polls that found it."""
         self._detects_duplicates = profile.duplicate_leader.detections_before_restart > 0
         self._timers.later(profile.checker_period, self._tick)
 
@@ -199,6 +206,21 @@ class LeaderChecker:
             if self._hooks.destroy is not None:
                 self._hooks.destroy(pod, peers.db)
             self._terminate_pod(pod, f"{peers.db}: {peers.servers} servers, {expected} in NODE_IPS")
+        elif self._profile.kicks_duplicate_members:
+            self._kick_stale_duplicate(pod, peers)
+
+    def _kick_stale_duplicate(self, pod: Pod, peers: PeerObservation) -> None:
+        key = (pod.name, pod.restarts, peers.db)
+        previous_sid, count = self._stale_members.pop(key, ("", 0))
+        stale = find_stale_duplicate(peers.members)
+        if stale is None or self._hooks.kick is None:
+            return
+        count = count + 1 if stale.sid == previous_sid else 1
+        if count < DETECTIONS_BEFORE_KICK:
+            self._stale_members[key] = stale.sid, count
+            return
+        self._hooks.kick(pod, peers.db, stale)
+        self._log(pod, f"kicked stale duplicate {peers.db} member {stale.sid} at {stale.address}")
 
     def _log(self, pod: Pod, line: str) -> None:
         if self._hooks.log is not None:

@@ -119,6 +119,15 @@ class KubeOvnProfile:
         checker_period: The default interval between the leader checker's polls, in seconds.
         always_compacts: The leader checker compacts both databases at every poll, regardless of ENABLE_COMPACT.
         has_hostpath_init: The workloads have the init container ``hostpath-init``, except for ovs-ovn-dpdk.
+        rejects_unreadable_file: The start script exits if a file is not a database, and keeps that file.
+        rebuild_needs_quorum: The start script replaces a damaged file only if it has a saved header, and more than half
+            of the addresses in NODE_IPS are other servers of that cluster.
+        keeps_exit_code: The container exits with the code of the command that failed. Otherwise, the code is always 0.
+        health_checks_files: The health check runs ``ovsdb-tool check-cluster`` on both files.
+        accepts_zero_tail: The start script and the health check accept an intact file that ends in zeros.
+        health_accepts_standalone: The health check does not ask standalone servers for ``cluster/status``.
+        selects_mode_by_files: With one address in NODE_IPS, the servers are standalone unless the node has Raft files.
+        kicks_duplicate_members: The leader checker kicks an unresponsive member whose address another member has.
     """
 
     release: str
@@ -150,6 +159,14 @@ class KubeOvnProfile:
     nbctl_probe_interval: float = 120.0
     has_hostpath_init: bool = True
     server_probe_interval: float = 60.0
+    rejects_unreadable_file: bool = False
+    rebuild_needs_quorum: bool = False
+    keeps_exit_code: bool = False
+    health_checks_files: bool = False
+    accepts_zero_tail: bool = False
+    health_accepts_standalone: bool = False
+    selects_mode_by_files: bool = False
+    kicks_duplicate_members: bool = False
 
     @property
     def writes_header(self) -> bool:
@@ -191,6 +208,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         raise ValueError(f"no profile for Kube-OVN {release!r}: the simulator supports 1.10 to 1.20, and master")
     since = _ReleaseComparison(version)
     has_pre_start = since(11, branches={10: 7})
+    preserves_files = since(16, 18)
     writes_connection_rows = not since(11, 1, branches={10: 10})
     return KubeOvnProfile(
         release=release if master else "v" + ".".join(map(str, version)),
@@ -198,7 +216,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         gate_exact=since(12, 5),
         gate_strips_spaces=since(16, 3, branches={15: 18}),
         purge_unjoined=120.0 if since(12) else None,
-        fix_cluster=since(12, branches={11: 10}),
+        fix_cluster=since(12, branches={11: 10}) and not preserves_files,
         rebuild_cluster=has_pre_start,
         joining_is_healthy=not since(17),
         liveness_failures=10 if since(17) else 5,
@@ -208,9 +226,9 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         affinity=since(16, branches={15: 18}),
         has_ic_controller=since(12, 5, branches={11: 15}),
         agents_see_databases=not since(14),
-        sets_version_compatibility=since(12, 5),
+        sets_version_compatibility=since(12, 5) and not since(16, 4, branches={15: 25}),
         rejects_unclustered_file=has_pre_start and not since(11, 5),
-        replaces_unreadable_file=since(15, branches={14: 25}),
+        replaces_unreadable_file=since(15, branches={14: 25}) and not preserves_files,
         bootstrap_writes=("nb", "sb") if writes_connection_rows or since(12, 1) else ("nb",),
         bootstrap_writes_with_tls=("nb", "sb") if writes_connection_rows else ("nb",),
         passes_tls_keys=since(12, 20) or not since(12, 5),
@@ -222,6 +240,14 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         nbctl_probe_interval=_nbctl_probe_interval(since),
         has_hostpath_init=since(13),
         server_probe_interval=60.0 if since(12, 20) else 5.0,  # Kube-OVN patches the default of OVS.
+        rejects_unreadable_file=preserves_files,
+        rebuild_needs_quorum=preserves_files,
+        keeps_exit_code=preserves_files,
+        health_checks_files=since(16, 18, branches={15: 36}),
+        accepts_zero_tail=since(17, 2, branches={15: 36, 16: 21}),
+        health_accepts_standalone=since(16, 3, branches={15: 17}),
+        selects_mode_by_files=since(17),
+        kicks_duplicate_members=since(17, 2, branches={15: 36, 16: 21}),
     )
 
 

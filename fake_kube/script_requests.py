@@ -54,18 +54,24 @@ class FileInspection:
         joined: Whether the file's server has finished joining its cluster.
         age: The seconds since the inode was created, or infinity if the file system has no birth time.
         healthy: Whether ``ovsdb-tool check-cluster`` accepts the file. It does so even if the server has left.
-        left: Whether the file records that its server has left the cluster.
         sid: The server ID, or "" if it is unreadable.
         header: The content of the header file (``.hdr``) next to the database, or None if there is none.
+        has_zero_tail: Whether the file is unhealthy only because zeros follow its last record.
     """
 
     kind: FileKind
     joined: bool = True
     age: float = float("inf")
     healthy: bool = True
-    left: bool = False
     sid: str = ""
     header: RaftHeaderFile | None = None
+    has_zero_tail: bool = False
+
+    def is_intact(self, *, accepts_zero_tail: bool) -> bool:
+        """Return whether the file passes Kube-OVN's check, which fails for a server that has not joined."""
+        if self.kind is not FileKind.CLUSTERED or not self.joined:
+            return False
+        return self.healthy or (accepts_zero_tail and self.has_zero_tail)
 
 
 class LeaderQueryResult(Enum):
@@ -98,7 +104,7 @@ class QueryLeader:
 
 @dataclass(frozen=True, slots=True)
 class QueryClusterIds:
-    """A request for the servers' cluster IDs. The result is a tuple of distinct IDs, empty if no server responds.
+    """A request for the servers' cluster IDs. The result is a tuple with the ID of each server that reports one.
 
     The addresses are queried one after another. Each unresponsive one takes :data:`QUERY_TIMEOUT`.
     """
@@ -142,7 +148,7 @@ class CreateCluster:
 
 @dataclass(frozen=True, slots=True)
 class CreateStandalone:
-    """A request to create an empty standalone database if the file is missing, used when NODE_IPS is empty.
+    """A request to create an empty standalone database if the file is missing.
 
     The result is an error message, empty on success.
     """

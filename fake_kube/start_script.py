@@ -12,9 +12,8 @@ These operations are not modeled:
 - ``DB_CLUSTER_ADDR`` and names that end in ``.svc``. Only hosted control planes use them.
 - The check of the TLS versions and ciphers, the schema conversion and the certificate watcher. No plan changes those
   settings, the image or the certificates.
-- Standalone servers for an empty NODE_IPS (in ``sim``), and their health check. No plan empties NODE_IPS.
-- ``ovsdb-tool fix-cluster`` (since v1.11.10), which needs Kube-OVN's OVS patch. The model treats it as failing. If it
-  succeeds, the server returns with its ID and a shorter log, which the ``stale-disk`` fault rehearses.
+- ``ovsdb-tool fix-cluster`` (v1.11.10 to v1.16.17) on a file with a gap. The model lets it remove only an unreadable
+  end. If it cuts off more, the server returns with its ID and a shorter log, which the ``stale-disk`` fault rehearses.
 - The copy of a damaged file, which is never read. In the model, a full disk also keeps the server down.
 - The creation of ``*_local_config.db`` (since v1.12.0). If the script skips it, the previous start's file is used, and
   no plan removes that file.
@@ -69,14 +68,15 @@ VERSION_COMPATIBILITY = "OVN_VERSION_COMPATIBILITY"
 NO_TLS_KEYS = "ovn-nbctl: database connection failed (Protocol not available)"
 LOOKUP_ATTEMPTS = 7
 LOOKUP_PAUSE = 10.0
+SCHEMA_NAMES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 
 
 class _Exit(Exception):
-    """The script's ``exit``. It carries no code, because the EXIT trap always changes the code to 0."""
+    """The script's ``exit`` after a failure."""
 
 
 def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> ScriptCoroutine:
-    """Run the start script of the Kube-OVN release ``profile`` as a generator. Its exit code is always 0.
+    """Run the start script of the Kube-OVN release ``profile`` as a generator, which returns the exit code.
 
     ``env`` must have NODE_IPS, and POD_IP or DB_CLUSTER_ADDR. The script exits only if startup fails or the leader
     checker exits. It then stops everything that it started.
@@ -85,20 +85,54 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> ScriptCorou
     own = env.get("DB_CLUSTER_ADDR") or env.get("POD_IP", "")
     if profile.gate_strips_spaces:
         node_ips = "".join(node_ips.split())
+    code = 0
     try:
-        if node_ips:
+        is_clustered = bool(node_ips)
+        if profile.selects_mode_by_files:
+            is_clustered = yield from _select_clustered_mode(node_ips)
+        if is_clustered:
             yield from _start_clustered(node_ips, own, profile, env)
         else:
-            # With an empty NODE_IPS, serve the existing file, or create a standalone database if there is none.
-            for db in DATABASE_NAMES:
-                yield CreateStandalone(db)
-                yield StartServer(db)
-            yield StartNorthd(())
+            yield from _start_standalone()
         yield Serve()
     except _Exit:
-        pass
+        code = 1 if profile.keeps_exit_code else 0
     yield StopAll()
-    return 0
+    return code
+
+
+def _select_clustered_mode(node_ips: str) -> Generator[Request, Any, bool]:
+    """Return whether the servers run as Raft members, as ovn-db-mode.sh decides it.
+
+    With fewer than two addresses, only the files decide. The pod's own address does not have to be listed.
+    """
+    addresses = node_ips.split(",") if node_ips else []
+    if "" in addresses:
+        yield from _exit_on_error(f"ERROR! NODE_IPS contains an empty address: {node_ips}")
+    if len(addresses) > 1:
+        return True
+    has_raft_files = has_standalone_file = False
+    for db in DATABASE_NAMES:
+        state: FileInspection = yield InspectFile(db)
+        if state.kind is FileKind.GARBAGE:
+            yield from _exit_on_error(f"ERROR! cannot determine the storage model of /etc/ovn/ovn{db}_db.db")
+        has_raft_files = has_raft_files or state.kind is FileKind.CLUSTERED or state.header is not None
+        has_standalone_file = has_standalone_file or state.kind is FileKind.STANDALONE
+    if has_raft_files and has_standalone_file:
+        yield from _exit_on_error("ERROR! NB/SB have mixed storage models; explicit recovery is required")
+    if has_raft_files and not addresses:
+        yield from _exit_on_error(
+            "ERROR! existing Raft data requires its Raft addresses or explicit migration to standalone"
+        )
+    return has_raft_files
+
+
+def _start_standalone() -> Generator[Request, Any]:
+    """Serve each existing file, or an empty standalone database if there is none."""
+    for db in DATABASE_NAMES:
+        yield from _exit_on_error((yield CreateStandalone(db)))
+        yield from _exit_on_error((yield StartServer(db)))
+    yield StartNorthd(())
 
 
 def in_node_ips(node_ips: str, own: str, *, exact: bool) -> bool:
@@ -211,6 +245,10 @@ def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Gen
     missing = state.kind is FileKind.MISSING
     if profile.rejects_unclustered_file and state.kind in (FileKind.GARBAGE, FileKind.STANDALONE):
         yield from _exit_on_error(f"failed to get sid from db file /etc/ovn/ovn{db}_db.db")
+    if state.kind is FileKind.GARBAGE and profile.rejects_unreadable_file:
+        yield from _exit_on_error(
+            f"ERROR! cannot read database identity from /etc/ovn/ovn{db}_db.db; preserve it for explicit recovery"
+        )
     if state.kind is FileKind.GARBAGE and profile.replaces_unreadable_file:
         yield Print(f"ovn db file /etc/ovn/ovn{db}_db.db is corrupted")
         yield ArchiveFile(db)
@@ -223,8 +261,11 @@ def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Gen
         return
     if not state.joined and profile.purge_unjoined is not None:
         yield from _purge_unjoined_file(db, state, profile)
-    elif not (state.joined and state.healthy):
-        # `ovsdb-tool check-cluster` also fails if the server has not finished joining.
+    elif state.is_intact(accepts_zero_tail=profile.accepts_zero_tail):
+        return
+    elif profile.rebuild_needs_quorum:
+        yield from _rebuild_with_quorum(db, state.header, others)
+    else:
         yield from _repair_database_file(db, state, others, profile)
 
 
@@ -267,7 +308,7 @@ def _repair_database_file(
         raise _Exit
     cid: str | None = None
     if profile.generation is ScriptGeneration.LIVE_CID:
-        cluster_ids: tuple[str, ...] = yield QueryClusterIds(db, others)
+        cluster_ids = _distinct((yield QueryClusterIds(db, others)))
         if len(cluster_ids) != 1:
             yield Print(f"failed to get live cluster ID for {db}")
             raise _Exit
@@ -278,6 +319,40 @@ def _repair_database_file(
         raise _Exit
     if profile.generation is ScriptGeneration.LIVE_CID and state.header is not None:
         yield ArchiveFile(db, header=True)
+
+
+def _rebuild_with_quorum(db: str, header: RaftHeaderFile | None, others: tuple[str, ...]) -> Generator[Request, Any]:
+    """Replace a damaged file with an empty one that rejoins with the saved IDs, or exit and keep the file.
+
+    The required number of responses depends on the length of NODE_IPS and not on the Raft configuration. An address
+    without a running server therefore counts against the rebuild, and a list of two addresses never allows it.
+    """
+    name = SCHEMA_NAMES[db]
+    path = f"/etc/ovn/ovn{db}_db"
+    if header is None or not others:
+        yield Print(f"cannot rebuild {name} from missing raft header or peer addresses")
+        raise _Exit
+    if not header.is_complete:
+        yield from _exit_on_error(f"raft header {path}.hdr has an invalid cluster or server ID")
+    responses: tuple[str, ...] = yield QueryClusterIds(db, others)
+    cluster_ids = _distinct(responses)
+    required = (len(others) + 1) // 2 + 1
+    if len(cluster_ids) > 1:
+        yield Print(f"conflicting live cluster IDs {cluster_ids[0]} and {cluster_ids[1]} for {db}")
+    elif 0 < len(responses) < required:
+        yield Print(f"only {len(responses)} of {required} required {db} peers are reachable")
+    if len(cluster_ids) != 1 or len(responses) < required:
+        yield from _exit_on_error(f"no consistent live {db} quorum is reachable; keeping {path}.db unchanged")
+    if header.cid != cluster_ids[0]:
+        yield from _exit_on_error(
+            f"raft header cluster ID {header.cid} does not match live cluster ID {cluster_ids[0]}"
+        )
+    yield from _exit_on_error((yield Rejoin(db, others)))
+    yield Print(f"rebuilt {name} with server ID {header.sid}; waiting for Raft synchronization")
+
+
+def _distinct(cluster_ids: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(cluster_ids))
 
 
 def _restore_from_header(
@@ -310,7 +385,7 @@ def _live_cluster_id(db: str, others: tuple[str, ...]) -> Generator[Request, Any
     for attempt in range(LOOKUP_ATTEMPTS):
         if attempt:
             yield SleepFor(LOOKUP_PAUSE)
-        cluster_ids: tuple[str, ...] = yield QueryClusterIds(db, others)
+        cluster_ids = _distinct((yield QueryClusterIds(db, others)))
         if len(cluster_ids) > 1:
             yield Print(f"conflicting live cluster IDs {cluster_ids[0]} and {cluster_ids[1]} for {db}")
             raise _Exit

@@ -7,6 +7,7 @@ sync.
 """
 
 from dataclasses import dataclass
+from enum import Enum
 from typing import NamedTuple
 
 from fake_raft.messages import Entry, Servers
@@ -75,6 +76,14 @@ class Header:
     eid: str | None = None
 
 
+class Tail(Enum):
+    """The unreadable bytes after a file's last complete record. A server ignores them, but ``check-cluster`` fails."""
+
+    NONE = "none"
+    ZEROS = "zeros"
+    PARTIAL_RECORD = "partial record"
+
+
 class Disk:
     """One database file. The first ``synced`` records survive a power loss. ``birth_us`` is the creation time.
 
@@ -86,6 +95,7 @@ class Disk:
     __slots__ = (
         *("birth_us", "header", "records", "synced"),
         *("full", "slow_us", "has_gap", "last_stored_copy", "unwritten", "delayed", "forgotten"),
+        *("_tail", "_records_before_tail"),
     )
 
     def __init__(self, header: Header, records: list[Record] | None = None, birth_us: int = 0) -> None:
@@ -98,6 +108,8 @@ class Disk:
         self.has_gap = False
         self.last_stored_copy: Disk | None = None
         self.unwritten = self.delayed = self.forgotten = 0
+        self._tail = Tail.NONE
+        self._records_before_tail = 0
 
     @classmethod
     def create_cluster(
@@ -133,6 +145,7 @@ class Disk:
         """Return a copy of the current contents. Restoring the copy later simulates a server with an outdated file."""
         copy = Disk(self.header, list(self.records), self.birth_us)
         copy.synced = self.synced
+        copy.set_tail(self.tail)
         return copy
 
     def rewrite(self, header: Header, records: list[Record]) -> None:
@@ -140,6 +153,16 @@ class Disk:
         self.header = header
         self.records = records
         self.synced = len(records)
+        self._tail = Tail.NONE
+
+    def set_tail(self, tail: Tail) -> None:
+        """Replace the bytes after the last complete record."""
+        self._tail, self._records_before_tail = tail, len(self.records)
+
+    @property
+    def tail(self) -> Tail:
+        """The unreadable end of the file. A server truncates it before it appends a record (ovsdb/log.c)."""
+        return self._tail if len(self.records) == self._records_before_tail else Tail.NONE
 
     def sync(self, count: int) -> None:
         """Mark the first ``count`` records as durable."""

@@ -17,6 +17,8 @@ class FaultKind(Enum):
 
     **Machines and disks.** NODE_DOWN powers a node off, and NODE_UP powers it on. WIPE empties the database directory
     while the server is running. NB_DAMAGED and SB_DAMAGED corrupt one database's file so that no server can read it.
+    NB_TRUNCATED and SB_TRUNCATED cut off the end of one file, in the middle of its last record. ZERO_TAIL kills the
+    servers and appends zeros to both files, as a power failure can.
     KEEP_COPY saves a copy of the directory, and STALE_DISK kills the servers and restores that copy. FORGET makes the
     disk acknowledge syncs without persisting data, so a later NODE_DOWN loses all writes since then. DISK_FULL makes
     writes fail, and SLOW_DISK delays every sync by :data:`SYNCS_LATE`. MEND clears the slow-start, readiness, FORGET,
@@ -64,6 +66,9 @@ class FaultKind(Enum):
     KUBELET_STOP = "kubelet-stop"
     KUBELET_START = "kubelet-start"
     CLIENT_CUT = "clients-only"
+    NB_TRUNCATED = "nb-truncated"
+    SB_TRUNCATED = "sb-truncated"
+    ZERO_TAIL = "zero-tail"
 
 
 class ServerEffect(Enum):
@@ -122,6 +127,9 @@ FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
     FaultKind.WIPE: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
     FaultKind.NB_DAMAGED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
     FaultKind.SB_DAMAGED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.NB_TRUNCATED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.SB_TRUNCATED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.ZERO_TAIL: FaultProperties(ServerEffect.STOPS),
     FaultKind.KEEP_COPY: FaultProperties(ServerEffect.NOT_A_FAILURE),
     FaultKind.STALE_DISK: FaultProperties(ServerEffect.STOPS, loses_acknowledged_data=True),
     FaultKind.FORGET: FaultProperties(

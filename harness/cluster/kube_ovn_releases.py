@@ -15,6 +15,7 @@ _OVS_PATCH_RELEASES = (
     ((14, 31), "3.3.9"),
     ((15, 0), "3.5.3"),
     ((15, 5), "3.5.4"),
+    ((17, 0), "3.7.1"),
 )
 """The first Kube-OVN release with each set of Raft fixes, as (minor, patch), and the first OVS release with that set.
 
@@ -22,7 +23,7 @@ Kube-OVN builds the tip of an OVS branch, so its image has the fixes that were c
 v1.14.26 have the pre-vote fix of OVS 3.3.8, but may lack the two other Raft fixes of that release.
 """
 
-NEWEST_KUBE_OVN = ("v1.14.41", "v1.15.24", "v1.16.2")
+NEWEST_KUBE_OVN = ("v1.14.49", "v1.15.39", "v1.16.24", "v1.17.6")
 """The newest release of each maintained Kube-OVN branch whose source was compared with ovnswap's model."""
 OLDEST_KUBE_OVN = "v1.10.0"
 DEFAULT_KUBERNETES = (1, 36)
@@ -95,6 +96,34 @@ def always_compacts(kube_ovn: str) -> bool:
     """Check whether kube-ovn-leader-checker compacts the databases on every check, as before v1.11.12 and v1.12.3."""
     release = parse_release(kube_ovn)
     return (0, 0) < release < (11, 12) or (12, 0) <= release < (12, 3)
+
+
+def rebuild_needs_quorum(kube_ovn: str) -> bool:
+    """Check whether the start script keeps a damaged file unless most addresses in NODE_IPS are other live members.
+
+    These releases, since v1.16.18, also never replace a file that is not a database.
+    """
+    return parse_release(kube_ovn) >= (16, 18)
+
+
+def probes_check_files(kube_ovn: str) -> bool:
+    """Check whether both probes fail for a damaged, missing or not yet joined file, as since v1.15.36 and v1.16.18."""
+    release = parse_release(kube_ovn)
+    return (15, 36) <= release < (16, 0) or release >= (16, 18)
+
+
+def kicks_duplicate_members(kube_ovn: str) -> bool:
+    """Check whether the leader checker kicks a node's previous server ID, as since v1.15.36, v1.16.21 and v1.17.2."""
+    release = parse_release(kube_ovn)
+    return (15, 36) <= release < (16, 0) or (16, 21) <= release < (17, 0) or release >= (17, 2)
+
+
+def is_standalone_with_one_address(kube_ovn: str) -> bool:
+    """Check whether a pod without Raft files serves standalone databases if NODE_IPS has one address, as since v1.17.0.
+
+    That address does not have to be the pod's own.
+    """
+    return parse_release(kube_ovn) >= (17, 0)
 
 
 def plugin_waits(kube_ovn: str) -> bool:

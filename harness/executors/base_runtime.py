@@ -11,13 +11,14 @@ from typing import Any
 
 from fake_kube import script_requests
 from fake_kube.cluster import Cluster
+from fake_kube.duplicate_members import MemberLine
 from fake_kube.leader_checker import LeaderCheckerHooks, PeerObservation
 from fake_kube.objects import Pod, container_env
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock, ProbeKind, Timer
 from fake_kube.script_runner import ScriptRunner
 from fake_kube.start_script import start_script
-from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster import CENTRAL, DATABASES, Database, MemberStatus
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
 from harness.cluster.runs.lab_state import CheckerAction, CheckerActionKind
@@ -25,6 +26,9 @@ from harness.errors import BadInput
 
 SIGKILL_EXIT_CODE = 137
 """The exit code of a container that was killed by SIGKILL."""
+
+GO_FATAL_EXIT_CODE = 255
+"""The exit code of the leader checker after a fatal error."""
 
 CLIENT = "client"
 """The name of the host that runs the clients. It is not a node."""
@@ -89,6 +93,18 @@ class BaseMachine(ABC):
         """Overwrite the database file with garbage, and return whether the file existed."""
 
     @abstractmethod
+    def truncate(self, database: Database) -> bool:
+        """Cut off the end of the file's last record, and return whether the file had a record after its header."""
+
+    @abstractmethod
+    def append_zeros(self, database: Database) -> None:
+        """Append zeros to the database file, if it exists. Its server must not be running."""
+
+    @abstractmethod
+    def write_empty_header(self, database: Database) -> None:
+        """Create a header file (``.hdr``) without IDs."""
+
+    @abstractmethod
     def save_copy(self) -> bool:
         """Save a copy of the database directory, and return whether it contained any files."""
 
@@ -150,7 +166,7 @@ class BaseContainer[M: BaseMachine](ABC):
         self._on_exit(code)
 
     def stop(self) -> None:
-        """Simulate a graceful stop of PID 1. The start script's trap changes the exit code to 0."""
+        """Simulate a graceful stop of PID 1, which exits with code 0."""
         self.crash(0)
 
     @abstractmethod
@@ -164,6 +180,10 @@ class BaseContainer[M: BaseMachine](ABC):
     @abstractmethod
     def query_peers(self, database: Database) -> PeerObservation:
         """Query the servers at the other addresses in NODE_IPS from this node."""
+
+    @abstractmethod
+    def kick(self, database: Database, sid: str) -> None:
+        """Run ``cluster/kick`` on the local server, and ignore the reply."""
 
     @abstractmethod
     def save_headers(self) -> None:
@@ -188,6 +208,23 @@ class BaseContainer[M: BaseMachine](ABC):
 
     @abstractmethod
     def _kill_processes(self) -> None: ...
+
+
+def list_stable_members(status: MemberStatus, time_scale: float = 1.0) -> tuple[MemberLine, ...]:
+    """Return the members in ``status`` for :attr:`PeerObservation.members`, with their times on the lab's clock."""
+    is_changing = bool(status.adding or status.removing) or any(entry.phase for entry in status.servers)
+    if not status.is_leader or status.status != "cluster member" or is_changing:
+        return ()
+    return tuple(
+        MemberLine(
+            entry.sid4,
+            entry.address,
+            is_self=entry.is_self,
+            match_index=entry.match_index or 0,
+            last_message_ms=None if entry.last_msg_ms is None else entry.last_msg_ms / time_scale,
+        )
+        for entry in status.servers
+    )
 
 
 class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
@@ -309,7 +346,7 @@ class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
         """Return the callbacks through which Kube-OVN's simulated leader checker acts on the database servers.
 
         Besides labeling pods, the leader checker of some releases queries peers, deletes a database, exits fatally,
-        saves the Raft headers or compacts the databases.
+        saves the Raft headers, kicks a stale member or compacts the databases.
         """
         return LeaderCheckerHooks(
             ask_peers=self._query_peers,
@@ -318,6 +355,7 @@ class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
             write_header=self._write_headers if self._profile.writes_header else None,
             compact=self._compact,
             log=self._append_to_log,
+            kick=self._kick_member,
         )
 
     def _running_container(self, pod: Pod) -> C | None:
@@ -351,7 +389,14 @@ class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
         if container is not None:
             description = f"{container.machine.name}: the leader checker ends its pod: {reason}"
             self._log_action(CheckerActionKind.EXIT, container.machine.address, description)
-            container.crash(0)  # The start script's trap changes every exit code to 0, even after a fatal error.
+            container.crash(GO_FATAL_EXIT_CODE if self._profile.keeps_exit_code else 0)
+
+    def _kick_member(self, pod: Pod, db: str, member: MemberLine) -> None:
+        container = self._running_container(pod)
+        if container is not None:
+            description = f"{container.machine.name}: the leader checker kicks the stale {db} member {member.sid}"
+            self._log_action(CheckerActionKind.KICK, container.machine.address, description)
+            self._run_query(partial(container.kick, Database(db), member.sid), lambda _result: None)
 
     def _write_headers(self, pod: Pod) -> None:
         container = self._running_container(pod)
@@ -387,13 +432,25 @@ class BaseRuntime[M: BaseMachine, C: BaseContainer[Any]](ABC):
         """
         if not machine.powered or not machine.differs_from_copy():
             return False
+        self._crash_and_change_files(machine, machine.restore_copy)
+        return True
+
+    def append_zeros(self, machine: M) -> bool:
+        """Kill the servers on ``machine``, and append zeros to its database files. Return whether it has any."""
+        names = machine.file_names()
+        if not any(database.file in names for database in DATABASES):
+            return False
+        self._crash_and_change_files(machine, lambda: [machine.append_zeros(database) for database in DATABASES])
+        return True
+
+    def _crash_and_change_files(self, machine: M, change: Callable[[], object]) -> None:
+        """Call ``change`` after the servers have stopped, and before the kubelet can restart them."""
         container = self.container_on(machine)
         if container is not None:
             container.kill()
-        machine.restore_copy()
+        change()
         if container is not None:
             container.crash()
-        return True
 
     def power_off(self, machine: M) -> bool:
         """Power off a node. Disconnect it first, so that its peers do not see the connections close."""
@@ -524,6 +581,10 @@ class MachineFaults:
                 return machine.wipe()
             case FaultKind.NB_DAMAGED | FaultKind.SB_DAMAGED:
                 return machine.damage(Database.NB if kind is FaultKind.NB_DAMAGED else Database.SB)
+            case FaultKind.NB_TRUNCATED | FaultKind.SB_TRUNCATED:
+                return machine.truncate(Database.NB if kind is FaultKind.NB_TRUNCATED else Database.SB)
+            case FaultKind.ZERO_TAIL:
+                return self._machines.append_zeros(machine)
             case FaultKind.KEEP_COPY:
                 return machine.save_copy()
             case FaultKind.STALE_DISK:

@@ -122,6 +122,11 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
         key, value = self.label
         for index, (name, address) in enumerate(zip(names, addresses, strict=True)):
             self.kube.add_node(name, address, {key: value} if index < members else {})
+        if members == 1 and profile.selects_mode_by_files:
+            # A new installation with one address would be standalone. A header makes the script bootstrap a Raft
+            # cluster instead, as a user has after an upgrade or a removal.
+            for database in DATABASES:
+                self.machines.require_machine(names[0]).write_empty_header(database)
         install(
             self.kube,
             profile,

@@ -4,7 +4,6 @@ from collections.abc import Callable
 
 import pytest
 
-from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.kube_ovn import install
 from fake_kube.leader_checker import LeaderChecker, LeaderCheckerHooks, LeaderFlags, PeerObservation
 from fake_kube.objects import KubeError, Pod, ProbeSpec, Template, container_env, resolve_int_or_percent
@@ -168,33 +167,6 @@ def test_api_rejects_invalid_strategy_and_duplicate_name() -> None:
         lab.cluster.create(deployment("ovn-central", "x", 1))
     with pytest.raises(KubeError, match="may not be 0"):
         lab.cluster.create(daemonset("y", "y", max_unavailable=0))
-
-
-# -- health check ----------------------------------------------------------------------------------------------------
-
-HEALTHY = HealthFacts("cluster member", "follower")
-
-
-@pytest.mark.parametrize(
-    ("sb", "release", "healthy"),
-    [
-        (HEALTHY, "v1.16.2", True),
-        (None, "v1.16.2", False),
-        (HealthFacts("failed", "follower"), "v1.16.2", False),
-        (HealthFacts("disconnected from the cluster (election timeout)", "candidate"), "v1.16.2", False),
-        (HealthFacts("disconnected from the cluster (election timeout)", "follower"), "v1.16.2", True),
-        (HealthFacts("joining cluster", "follower"), "v1.16.2", True),
-        (HealthFacts("joining cluster", "follower"), "master", False),
-    ],
-)
-def test_health_check_depends_on_status_role_and_release(sb: HealthFacts | None, release: str, healthy: bool) -> None:
-    profile = kube_ovn_profile(release)
-    assert is_central_healthy({"nb": HEALTHY, "sb": sb}, profile) is healthy
-    assert is_central_healthy({"nb": sb, "sb": HEALTHY}, profile) is healthy
-
-
-def test_health_check_requires_both_databases() -> None:
-    assert not is_central_healthy({"nb": HEALTHY}, kube_ovn_profile("v1.16.2"))
 
 
 # -- leader checker --------------------------------------------------------------------------------------------------

@@ -48,7 +48,7 @@ MEMBER = FileInspection(FileKind.CLUSTERED, sid="5a5a")
 JOINING = FileInspection(FileKind.CLUSTERED, joined=False, age=30, sid="5a5a")
 STUCK = replace(JOINING, age=120)
 BROKEN = FileInspection(FileKind.CLUSTERED, healthy=False, sid="5a5a")
-LEFT = FileInspection(FileKind.CLUSTERED, left=True, sid="5a5a")
+LEFT = FileInspection(FileKind.CLUSTERED, sid="dead")
 SAVED_HEADER = RaftHeaderFile("c1c1", "5a5a")
 ZERO = "00000000-0000-0000-0000-000000000000"
 
@@ -113,10 +113,10 @@ class FakeNode:
                     self.files[db] = replace(self.files[db], healthy=True)
                 return self.fixable
             case StartServer(db=db):
-                left = self.files[db].left
+                left = self.files[db].sid == LEFT.sid
                 return "ovsdb-server: ovsdb error: server has left the cluster; it cannot be added back" if left else ""
             case AwaitConnected(db=db):
-                return not self.files[db].left
+                return self.files[db].sid != LEFT.sid
             case SleepFor(seconds=seconds):
                 self.slept += seconds
         return None

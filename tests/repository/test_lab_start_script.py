@@ -39,7 +39,7 @@ FILES = {
     "stuck": FileInspection(FileKind.CLUSTERED, joined=False, age=120, sid="5a5a"),
     "broken": FileInspection(FileKind.CLUSTERED, healthy=False, age=9, sid="5a5a"),
     "unreadable": FileInspection(FileKind.CLUSTERED, healthy=False, age=9, sid=ZERO),
-    "left": FileInspection(FileKind.CLUSTERED, left=True, age=9, sid="5a5a"),
+    "left": FileInspection(FileKind.CLUSTERED, age=9, sid="dead"),
 }
 HEADERS = {
     "no-hdr": None,
@@ -131,7 +131,7 @@ class Host:
             error = "ovsdb-tool: failed"
         elif verb in ("join_cluster", "rejoin"):
             changed = _with_header(FILES["joining"], header)
-        elif verb == "start_server" and self.files[db].left:
+        elif verb == "start_server" and self.files[db].sid == FILES["left"].sid:
             error = "ovsdb-server: server has left the cluster"
         if changed is not None:
             self.files[db] = changed
@@ -340,4 +340,4 @@ def test_health_checks_agree_for_all_statuses_and_roles(release: str, tmp_path: 
         good = "Status: cluster member\nRole: follower\n"
         is_healthy = subprocess.run(["bash", tmp_path / "check.sh", "--texts", text, good], check=False).returncode == 0
         facts = {"nb": HealthFacts(status, role), "sb": HealthFacts("cluster member", "follower")}
-        assert is_healthy == is_central_healthy(facts, profile), (status, role)
+        assert is_healthy == is_central_healthy(facts, profile, inspect_file=lambda _db: MEMBER), (status, role)

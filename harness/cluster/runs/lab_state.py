@@ -51,6 +51,8 @@ class CheckerActionKind(Enum):
     """It deletes a database file, because NODE_IPS lists more servers than the cluster has."""
     EXIT = auto()
     """It exits, which ends its container."""
+    KICK = auto()
+    """It kicks a stale member whose node has rejoined with a new server ID."""
 
 
 @dataclass(frozen=True)

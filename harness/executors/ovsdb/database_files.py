@@ -63,6 +63,14 @@ def read(path: Path) -> DatabaseLog | None:
     )
 
 
+def split_tail(content: bytes) -> tuple[bytes, bytes]:
+    """Return the complete records at the start of a clustered file, and the bytes that follow them."""
+    offset = 0
+    while (head := _RECORD_HEADER_PATTERN.match(content, offset)) and head.end() + int(head[2]) <= len(content):
+        offset = head.end() + int(head[2])
+    return content[:offset], content[offset:]
+
+
 def set_server_id(path: Path, sid: str) -> None:
     """Set the server ID in the file of a joining server. Raises ValueError for any other file.
 

@@ -23,6 +23,9 @@ from harness.executors.ovsdb.processes import Spawner, collect_output
 GRACE_PERIOD = 1.0
 """The grace period between SIGTERM and SIGKILL, in real seconds."""
 
+TRUNCATED_BYTES = 7
+APPENDED_ZEROS = 4096
+
 TOOL_TIMEOUT = 30.0
 """The default timeout after which a command-line tool is killed, in real seconds."""
 
@@ -136,6 +139,23 @@ class ProcessMachine(BaseMachine):
         path.unlink()  # Create a new file, because a running server keeps writing to the file that it has open.
         path.write_bytes(b"\0" * 4096)
         return True
+
+    def truncate(self, db: Database) -> bool:
+        path = self.database_path(db)
+        content = path.read_bytes() if path.exists() else b""
+        if content.count(b"\nOVSDB CLUSTER ") == 0:
+            return False
+        path.unlink()
+        path.write_bytes(content[:-TRUNCATED_BYTES])
+        return True
+
+    def append_zeros(self, db: Database) -> None:
+        if self.database_path(db).exists():
+            with self.database_path(db).open("ab") as file:
+                file.write(bytes(APPENDED_ZEROS))
+
+    def write_empty_header(self, db: Database) -> None:
+        self.header_path(db).touch()
 
     def _read_all_files(self) -> dict[str, bytes]:
         return {name: (self.databases / name).read_bytes() for name in self.file_names()}

@@ -4,9 +4,11 @@ import contextlib
 import functools
 import json
 import math
+import os
 import re
 import signal
 import subprocess
+import tempfile
 import threading
 import time
 from collections.abc import Callable
@@ -14,13 +16,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from fake_kube import script_requests
+from fake_kube.duplicate_members import MemberLine
 from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.leader_checker import LeaderFlags, PeerObservation
 from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile
-from harness.cluster import DATABASES, Database
+from harness.cluster import DATABASES, Database, raft_status
 from harness.cluster.addresses import raft_address, split_list
-from harness.executors.base_runtime import BaseContainer, ResultCallback
+from harness.executors.base_runtime import BaseContainer, ResultCallback, list_stable_members
 from harness.executors.ovsdb import database_files, jsonrpc, listener
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
@@ -187,7 +190,16 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         """Return whether ovn-healthcheck.sh would succeed. Blocks for up to ``limit`` real seconds per database."""
         processes_run = _is_running(self._northd) and all(_is_running(self.machine.servers.get(db)) for db in DATABASES)
         statuses = {db.value: self._health_facts(db, limit) for db in DATABASES}
-        return is_central_healthy(statuses, self._profile, processes_run=processes_run)
+        try:
+            return is_central_healthy(
+                statuses,
+                self._profile,
+                inspect_file=lambda db: self._file_state(Database(db)),
+                processes_run=processes_run,
+                has_node_ips=bool(self.pod.env.get("NODE_IPS")),
+            )
+        except Over:
+            return False
 
     def _health_facts(self, db: Database, timeout: float) -> HealthFacts | None:
         try:
@@ -229,6 +241,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         leaders = tuple(ip for ip in others if results[ip] is script_requests.LeaderQueryResult.LEADER)
         failures = (script_requests.LeaderQueryResult.REFUSED, script_requests.LeaderQueryResult.TIMEOUT)
         servers = None
+        members: tuple[MemberLine, ...] = ()
         with contextlib.suppress(OSError, jsonrpc.Refused):
             text = jsonrpc.send_control_command(
                 self.machine.control_socket_path(database),
@@ -237,7 +250,14 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
                 timeout=LOCAL_QUERY_TIMEOUT,
             )
             servers = len(text.partition("\nServers:\n")[2].splitlines())
-        return PeerObservation(database.value, leaders, servers, any(results[ip] in failures for ip in others))
+            members = list_stable_members(raft_status.parse(text), self._scale)
+        has_failed_query = any(results[ip] in failures for ip in others)
+        return PeerObservation(database.value, leaders, servers, has_failed_query, members)
+
+    def kick(self, database: Database, sid: str) -> None:
+        control = self.machine.control_socket_path(database)
+        with contextlib.suppress(OSError, jsonrpc.Refused):
+            jsonrpc.send_control_command(control, "cluster/kick", database.schema, sid, timeout=LOCAL_QUERY_TIMEOUT)
 
     def save_headers(self) -> None:
         for db in DATABASES:
@@ -314,7 +334,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
                 with contextlib.suppress(FileNotFoundError):
                     path.rename(aside)
             case script_requests.FixCluster():
-                return False  # The upstream ovsdb-tool has no fix-cluster command.
+                return self._fix_cluster(path)
             case script_requests.CreateCluster():
                 return self._create_cluster(db, schema_path(db))
             case script_requests.CreateStandalone():
@@ -362,10 +382,29 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             joined="has not joined the cluster" not in verdict.error,
             age=max(0.0, time.time() - born) / self._scale if born else math.inf,
             healthy=verdict.code == 0,
-            left=log.left,
             sid=log.sid,
             header=header,
+            has_zero_tail=verdict.code != 0 and self._has_zero_tail(path),
         )
+
+    def _has_zero_tail(self, path: Path) -> bool:
+        try:
+            records, tail = database_files.split_tail(path.read_bytes())
+        except FileNotFoundError:  # A fault can delete the file during a probe.
+            return False
+        if not tail or any(tail):
+            return False
+        with tempfile.NamedTemporaryFile(dir=self.machine.run) as copy:
+            Path(copy.name).write_bytes(records)
+            return self.processes.run_tool("ovsdb-tool", "check-cluster", copy.name).code == 0
+
+    def _fix_cluster(self, path: Path) -> bool:
+        """Remove the unreadable end of a file, like the ``fix-cluster`` that only Kube-OVN's ovsdb-tool has."""
+        records, tail = database_files.split_tail(path.read_bytes())
+        if not tail:
+            return False
+        os.truncate(path, len(records))
+        return self.processes.run_tool("ovsdb-tool", "check-cluster", str(path)).code == 0
 
     def _read_header(self, db: Database) -> script_requests.RaftHeaderFile | None:
         try:
@@ -447,12 +486,12 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         )
 
     def _live_cluster_ids(self, db: Database, addresses: tuple[str, ...]) -> tuple[str, ...]:
-        cluster_ids: dict[str, None] = {}
+        cluster_ids: list[str] = []
         for address in addresses:
             with contextlib.suppress(OSError, jsonrpc.Refused):
                 state = self.machine.query_server_state(db, address, script_requests.QUERY_TIMEOUT * self._scale)
                 if state is not None and state.cluster_id is not None:
-                    cluster_ids[state.cluster_id] = None
+                    cluster_ids.append(state.cluster_id)
         return tuple(cluster_ids)
 
     def _await_connected(self, db: Database, deadline: float, on_result: ResultCallback) -> None:

@@ -187,7 +187,7 @@ class SimulatedClient:
             # The client must reach the nb leader, but not the sb leader, to which only northd writes. Each database
             # must have exactly one leader, because two leaders could belong to different clusters.
             leaders_by_db = [[s for _, s in self._machines.servers(db) if s.is_leader] for db in DATABASES]
-            self._was_idle = self._leader(Database.NB) is not None and all(
+            self._was_idle = self._leader(Database.NB) in leaders_by_db[0] and all(
                 len(leaders) == 1 and is_idle_leader(leaders[0]) for leaders in leaders_by_db
             )
         return self._was_idle
@@ -317,6 +317,6 @@ class SimulatedClient:
             machine = self._machines.find_by_address(address)
             if machine is None or not machine.powered or self._machines.is_isolated(machine):
                 continue
-            server = machine.server(database)
+            server = machine.listening_server(database)
             if server is not None and not server.paused:
                 yield server

@@ -8,6 +8,7 @@ from fake_kube.leader_checker import LeaderChecker, LeaderFlags
 from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
+from fake_raft.disk import Tail
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
 from harness.cluster.client_port_probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
@@ -41,6 +42,7 @@ RESTORE_TIMEOUT = 10.0
 RESPONSE_POLL_INTERVAL = 0.1
 
 UNREACHABLE_MESSAGE = "ovs-appctl: cannot connect to the server's control socket"
+STANDALONE_MESSAGE = '"cluster/status" is not a valid command (use "list-commands" to see a list of valid commands)'
 
 
 class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
@@ -149,6 +151,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     def query_server(self, database: Database, node: str) -> Report:
         machine = self.machines.find_by_name(node) or self._machine(node)
         server = machine.server(database)
+        if server is None and database in machine.standalone_servers:
+            return Report(node, database, None, STANDALONE_MESSAGE)
         if server is None or server.paused or not machine.powered:
             return Report(node, database, None, UNREACHABLE_MESSAGE)
         status = server.status()
@@ -162,7 +166,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         source, target = self.machines.require_machine(node), self.machines.find_by_address(address)
         if target is None or not self.machines.is_reachable(source, target):
             return TIMED_OUT
-        server = target.server(database)
+        server = target.listening_server(database)
         if server is None:
             return REFUSED
         return TIMED_OUT if server.paused else ""
@@ -242,6 +246,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         container = self.machines.containers.get(pod.name)
         if container is None or container.has_exited or not container.serving or container.is_paused:
             on_result(None)
+            return
+        if container.machine.standalone_servers:
+            on_result(LeaderFlags(nb=True, sb=True, northd=True))
             return
         leads = [db for db, server in container.machine.servers.items() if server.is_leader]
         on_result(LeaderFlags(Database.NB in leads, Database.SB in leads, self._northd.is_active(container)))
@@ -373,6 +380,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         disk = self._machine(node).disks.get(database)
         if disk is None:
             return f"{database.file} is missing or unreadable"
+        if disk.tail is not Tail.NONE:
+            return f"{database.file}: parse error after the last complete record"
         return check_file(disk, self.machines.world.profile)
 
     def check_files(self, database: Database) -> Reply | None:

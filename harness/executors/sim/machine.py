@@ -8,7 +8,7 @@ from operator import call
 
 from fake_kube.runtime import Timer
 from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualClock, check_file
-from fake_raft.disk import CommitRecord
+from fake_raft.disk import CommitRecord, Tail
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries, find_gap
 from fake_raft.process import Journal
@@ -109,9 +109,11 @@ class SimulatedMachine(BaseMachine):
         self.damaged: set[Database] = set()
         self.renamed_files: dict[str, Disk | None] = {}
         self.converted: dict[Database, Disk] = {}
-        """The standalone files that have replaced a database's clustered file."""
+        """The standalone files at the database paths."""
         self.servers: dict[Database, Process] = {}
-        """The most recent server process of each database, even if it has exited."""
+        """The most recent clustered server of each database, even if it has exited."""
+        self.standalone_servers: dict[Database, Process] = {}
+        """The running standalone servers. Each is simulated as a cluster of one server that no peer can reach."""
         self.full = self.loses_writes = False
         self.sync_delay = 0.0
         self.saved_copy: DirectoryCopy | None = None
@@ -167,6 +169,7 @@ class SimulatedMachine(BaseMachine):
     def _store_disk(self, database: Database, disk: Disk) -> None:
         self.disks[database] = disk
         self.damaged.discard(database)
+        self.converted.pop(database, None)
         self.created_disks.append(disk)
         self._apply_disk_faults(disk)
 
@@ -174,9 +177,48 @@ class SimulatedMachine(BaseMachine):
         self.failed_creations += 1
         return f"ovsdb-tool: I/O error: {database.file}: write failed ({DISK_FULL_ERROR})"
 
-    def is_file_healthy(self, database: Database) -> bool:
-        """Return whether the database file passes ``ovsdb-tool check-cluster``."""
-        return check_file(self.disks[database], self.world.profile) == ""
+    def has_consistent_records(self, database: Database) -> bool:
+        """Return whether the complete records of the database file pass ``ovsdb-tool check-cluster``."""
+        disk, server = self.disks[database], self.server(database)
+        # The probes ask this often. A server has checked its file at startup, and only a full disk can spoil it later.
+        if server is not None and server.disk is disk and not disk.has_gap:
+            return True
+        return disk.joining or disk.left or check_file(disk, self.world.profile) == ""
+
+    def fix_cluster(self, database: Database) -> bool:
+        """Simulate Kube-OVN's ``ovsdb-tool fix-cluster`` on an unreadable end. Return whether the file is healthy."""
+        disk = self.disks[database]
+        if disk.tail is Tail.NONE or self.full:
+            return False
+        disk.set_tail(Tail.NONE)
+        return self.has_consistent_records(database)
+
+    def create_standalone(self, database: Database) -> str:
+        """Create an empty standalone file if there is no file. Return the error message, or "" on success."""
+        if database.file in self.file_names():
+            return ""
+        if self.full:
+            return self._fail_disk_full(database)
+        self.converted[database] = self._build_standalone_disk(database, ())
+        return ""
+
+    def _build_standalone_disk(self, database: Database, rows: tuple[str, ...]) -> Disk:
+        address = raft_address(self.address, database.client_port)  # A standalone server has no Raft port.
+        sid, cid = self.new_id("standalone server"), self.new_id("standalone database")
+        return Disk.create_cluster(database.schema, address, sid, cid, data=rows, birth_us=self.world.clock.now)
+
+    def _start_standalone(self, database: Database) -> str:
+        file = self.converted[database]
+        result = load((*file.header.data, *copy_entries(file)))
+        if result.error:
+            return f"ovsdb-server: {result.error}"
+        world = self.world
+        disk = self.converted[database] = self._build_standalone_disk(database, result.commands)
+        name = f"{self.name}/{database}"
+        process = Process(world.clock, world.network, world.tape, world.profile, disk, disk.header.address, name=name)
+        process.start()
+        self.standalone_servers[database] = process
+        return ""
 
     def load_seconds(self, database: Database) -> float:
         """Return the time that a server needs to load its file. The file of a joining server has no rows."""
@@ -188,6 +230,8 @@ class SimulatedMachine(BaseMachine):
         disk = self.disks.get(database)
         if database in self.damaged:
             return f"ovsdb-server: {database.file}: cannot identify file type"
+        if database in self.converted:
+            return self._start_standalone(database)
         if disk is None:
             return f"ovsdb-server: {database.file}: open failed (No such file or directory)"
         world = self.world
@@ -236,8 +280,9 @@ class SimulatedMachine(BaseMachine):
 
     def kill_all(self) -> None:
         """SIGKILL both servers."""
-        for server in self.servers.values():
+        for server in (*self.servers.values(), *self.standalone_servers.values()):
             server.kill()
+        self.standalone_servers.clear()
 
     def lose_power(self) -> None:
         for database, server in self.servers.items():
@@ -248,12 +293,16 @@ class SimulatedMachine(BaseMachine):
             disk.lose_power()
 
     def server(self, database: Database) -> Process | None:
-        """Return the running server of ``database``, or None."""
+        """Return the running clustered server of ``database``, or None."""
         process = self.servers.get(database)
         return process if process is not None and process.alive else None
 
+    def listening_server(self, database: Database) -> Process | None:
+        """Return the server on the client port of ``database``, whether it is clustered or standalone, or None."""
+        return self.server(database) or self.standalone_servers.get(database)
+
     def wipe(self, names: tuple[str, ...] = ()) -> bool:
-        had_files = bool(self.disks or self.headers or self.damaged)
+        had_files = bool(self.disks or self.headers or self.damaged or self.converted)
         for database in DATABASES:
             if not names or database.file in names:
                 self.drop(database)
@@ -340,7 +389,6 @@ class SimulatedMachine(BaseMachine):
         result = load((*disk.header.data, *copy_entries(disk)))
         if result.error:
             return f"ovsdb-tool: {result.error}"
-        del self.converted[database]
         return self.create(database, result.commands)
 
     def copies(self) -> Iterator[DatabaseCopy]:
@@ -370,6 +418,23 @@ class SimulatedMachine(BaseMachine):
         if existed:
             self.damaged.add(database)
         return existed
+
+    def truncate(self, database: Database) -> bool:
+        disk = self.disks.get(database)
+        if disk is None or disk.empty:
+            return False
+        damaged = Disk(disk.header, disk.records[:-1], disk.birth_us)
+        damaged.set_tail(Tail.PARTIAL_RECORD)
+        self._store_disk(database, damaged)
+        return True
+
+    def append_zeros(self, database: Database) -> None:
+        disk = self.disks.get(database)
+        if disk is not None and disk.tail is Tail.NONE:
+            disk.set_tail(Tail.ZEROS)
+
+    def write_empty_header(self, database: Database) -> None:
+        self.headers[database] = ("", "")
 
     def add_disk_fault(self, kind: FaultKind) -> bool:
         before = self.full, self.sync_delay, self.loses_writes

@@ -276,7 +276,7 @@ class NorthdConnections:
     def update(self, now: float) -> bool:
         """Update all sessions, and return whether the instance that holds the lock is connected to both leaders."""
         world = self._machines.world
-        containers = [item for item in self._machines.containers.values() if item.northd and not item.has_exited]
+        containers = [item for item in self._machines.containers.values() if _runs_clustered_northd(item)]
         state, previous, self._updated_at = (world.network.changes, containers), self._updated_at, now
         if self._steady_state is not None:
             if state == self._steady_state and world.network.fault_free:
@@ -342,6 +342,11 @@ class NorthdConnections:
             Session(self._machines, container, Database.NB, now),
             Session(self._machines, container, Database.SB, now),
         )
+
+
+def _runs_clustered_northd(container: SimulatedContainer) -> bool:
+    """Return whether the container has a northd that connects to NODE_IPS, instead of to standalone local servers."""
+    return container.northd and not container.has_exited and not container.machine.standalone_servers
 
 
 def _is_listed(machine: SimulatedMachine, container: SimulatedContainer) -> bool:

@@ -8,14 +8,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from fake_kube import script_requests
+from fake_kube.duplicate_members import MemberLine
 from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.leader_checker import PeerObservation
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock
 from fake_kube.script_requests import LeaderQueryResult
-from harness.cluster import DATABASES, Database
+from fake_raft.disk import Tail
+from harness.cluster import DATABASES, Database, MemberStatus
 from harness.cluster.addresses import split_list
-from harness.executors.base_runtime import BaseContainer, ResultCallback
+from harness.executors.base_runtime import BaseContainer, ResultCallback, list_stable_members
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SimulatedMachine
 
 if TYPE_CHECKING:
@@ -75,7 +77,7 @@ class RemoteQueries:
         machine = self._find_reachable(address)
         if machine is None:
             return LeaderQueryResult.TIMEOUT
-        server = machine.server(database)
+        server = machine.listening_server(database)
         if server is None:
             return LeaderQueryResult.REFUSED
         if server.paused:
@@ -106,10 +108,10 @@ class RemoteQueries:
             connect()
 
     def query_cluster_ids(self, request: script_requests.QueryClusterIds, on_result: ResultCallback) -> None:
-        """Query each address in turn, and pass the distinct cluster IDs to ``on_result``."""
+        """Query each address in turn, and pass the cluster IDs to ``on_result``."""
         database = Database(request.db)
         remaining = iter(request.addresses)
-        cluster_ids: dict[str, None] = {}
+        cluster_ids: list[str] = []
 
         def query_remaining() -> None:
             for address in remaining:
@@ -117,7 +119,7 @@ class RemoteQueries:
                     self._call_later(script_requests.QUERY_TIMEOUT, query_remaining)
                     return
                 if (cluster_id := self._read_cluster_id(address, database)) is not None:
-                    cluster_ids[cluster_id] = None
+                    cluster_ids.append(cluster_id)
             on_result(tuple(cluster_ids))
 
         query_remaining()
@@ -250,8 +252,14 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         """Return whether ovn-healthcheck.sh would succeed."""
         statuses = {"nb": self._health_facts(Database.NB), "sb": self._health_facts(Database.SB)}
         has_northd = self.northd or self._clock.now() - self._start_time < NORTHD_GRACE_PERIOD
-        processes_run = has_northd and all(map(self.machine.server, DATABASES))
-        return is_central_healthy(statuses, self._profile, processes_run=processes_run)
+        processes_run = has_northd and all(map(self.machine.listening_server, DATABASES))
+        return is_central_healthy(
+            statuses,
+            self._profile,
+            inspect_file=self._inspect_file,
+            processes_run=processes_run,
+            has_node_ips=bool(self.pod.env.get("NODE_IPS")),
+        )
 
     def _health_facts(self, database: Database) -> HealthFacts | None:
         server = self.machine.server(database)
@@ -267,7 +275,8 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
             other = self._machines.find_by_address(address)
             if other is self.machine:
                 continue
-            server = other.server(database) if other and self._machines.is_reachable(self.machine, other) else None
+            is_reachable = other is not None and self._machines.is_reachable(self.machine, other)
+            server = other.listening_server(database) if other is not None and is_reachable else None
             if server is None or server.paused:
                 has_failed_query = True
             elif server.is_leader:
@@ -275,7 +284,20 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         local = self.machine.server(database)
         state = local.state if local is not None and not local.paused else None
         servers = len(state.peers) if state is not None else None
-        return PeerObservation(database.value, tuple(leaders), servers, has_failed_query)
+        return PeerObservation(database.value, tuple(leaders), servers, has_failed_query, self._list_members(database))
+
+    def _list_members(self, database: Database) -> tuple[MemberLine, ...]:
+        server = self.machine.server(database)
+        if server is None or server.paused:
+            return ()
+        addresses = server.configuration().values()
+        # A status is expensive, and the checker acts only on members that share an address.
+        status = server.status() if len(set(addresses)) < len(addresses) else None
+        return list_stable_members(MemberStatus(*status)) if status is not None else ()  # type: ignore[arg-type]
+
+    def kick(self, database: Database, sid: str) -> None:
+        if (server := self.machine.server(database)) is not None:
+            server.kick(sid)
 
     def save_headers(self) -> None:
         for database in DATABASES:
@@ -320,7 +342,9 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         """Execute a request that completes immediately, and return its result."""
         match request:
             case script_requests.InspectFile(db=db):
-                return self._file_state(Database(db))
+                return self._inspect_file(db)
+            case script_requests.CreateStandalone(db=db):
+                return self.machine.create_standalone(Database(db))
             case script_requests.CreateCluster(db=db):
                 return self.machine.create(Database(db))
             case script_requests.ConvertStandalone(db=db):
@@ -342,13 +366,14 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
                 self._kill_processes()
             case script_requests.Print(text=text):
                 self.log_lines.append(text)
-            case script_requests.FixCluster():
-                return False  # The upstream ovsdb-tool has no fix-cluster command.
+            case script_requests.FixCluster(db=db):
+                return self.machine.fix_cluster(Database(db))
             case _:
-                return f"{type(request).__name__} needs a standalone database, which is not simulated"
+                raise NotImplementedError(f"unsupported start script request: {request}")
         return None
 
-    def _file_state(self, database: Database) -> script_requests.FileInspection:
+    def _inspect_file(self, db: str) -> script_requests.FileInspection:
+        database = Database(db)
         saved = self.machine.headers.get(database)
         header = script_requests.RaftHeaderFile(*saved) if saved is not None else None
         disk = self.machine.disks.get(database)
@@ -359,12 +384,13 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         if disk is None:
             return script_requests.FileInspection(script_requests.FileKind.MISSING, header=header)
         age = (self.machine.world.clock.now - disk.birth_us) / MICROSECONDS_PER_SECOND
+        is_consistent = self.machine.has_consistent_records(database)
         return script_requests.FileInspection(
             script_requests.FileKind.CLUSTERED,
             joined=not disk.joining,
             age=age,
-            healthy=disk.joining or disk.left or self.machine.is_file_healthy(database),
-            left=disk.left,
+            healthy=is_consistent and disk.tail is Tail.NONE,
+            has_zero_tail=is_consistent and disk.tail is Tail.ZEROS,
             sid=disk.sid,
             header=header,
         )

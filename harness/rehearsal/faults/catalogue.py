@@ -402,6 +402,12 @@ _ALL_FAULTS = (
         seconds=45.0,
         order=GateOrder.NORMAL,
     ),
+    node_fault(
+        "zero-tail",
+        "the servers are killed, and their files end in zeros, as after a power failure",
+        (0.0, _F.ZERO_TAIL),
+        order=GateOrder.LATE,
+    ),
 )
 
 FAULTS = {fault.name: fault for fault in _ALL_FAULTS}

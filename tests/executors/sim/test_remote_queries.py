@@ -106,9 +106,15 @@ def test_cluster_id_lookup_waits_for_each_unresponsive_server(fault: FaultKind) 
     client = Client()
     request = script_requests.QueryClusterIds("nb", addresses(D, A, E, C))
     cluster_id = client.lab.view().leader(NB)[1].cluster_id
-    assert client.time(lambda on_result: client.queries.query_cluster_ids(request, on_result)) == ((cluster_id,), 0.0)
+    assert client.time(lambda on_result: client.queries.query_cluster_ids(request, on_result)) == (
+        (cluster_id,) * 4,
+        0.0,
+    )
     client.inject(fault, D, E)
-    assert client.time(lambda on_result: client.queries.query_cluster_ids(request, on_result)) == ((cluster_id,), 20.0)
+    assert client.time(lambda on_result: client.queries.query_cluster_ids(request, on_result)) == (
+        (cluster_id,) * 2,
+        20.0,
+    )
 
 
 @pytest.mark.parametrize("does_leader_move", [False, True])
