@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import harness.pytest_plugin
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.tiers", "ci.sampling", "ci.searches.plugin")
@@ -104,7 +104,7 @@ class LoadAwareClusterFactory:
         return getattr(self._factory, name)
 
     def __call__(self, spec: ClusterSpec | None = None, tape: Any = None) -> Any:
-        spec = spec or ClusterSpec(members=self._members, versions=V1_13_OVS_3_1)
+        spec = spec or ClusterSpec(members=self._members, versions=V1_17_6)
         return self._factory(replace(spec, time_scale=spec.time_scale * load_factor()), tape)
 
 

@@ -84,7 +84,7 @@ NODE_IMAGE=${LAB_NODE_IMAGE:-${KUBERNETES:+kind.local/node:$KUBERNETES}} # If th
 [ -n "$IPV6" ] && [ -n "$KUBERNETES" ] && CONTROL_PLANES=1 || CONTROL_PLANES=3
 CONTROL_PLANES=${LAB_CONTROL_PLANES:-$CONTROL_PLANES}
 # `make regenerate` copies this value from harness.cluster.spec.TODAY, so that commands such as `down` do not need Python.
-DEFAULT_RELEASE=v1.16.2
+DEFAULT_RELEASE=v1.17.6
 RELEASE=${LAB_RELEASE:-$DEFAULT_RELEASE}
 IMAGE=ovnswap.local/ovn-central:$RELEASE
 CONFIG=$DIR/kubeconfig

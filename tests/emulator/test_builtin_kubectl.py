@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
 from harness.emulator.sandbox import bubblewrap
@@ -84,7 +84,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.command} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
     run = script_run.run_script(
-        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), execution_method=execution_result.SANDBOX
+        path, ClusterSpec(spares=1, versions=V1_17_6), execution_method=execution_result.SANDBOX
     )
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.tape import Tape
 from tests.support.member_files import DAMAGED_FILES, INTACT_FILES
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.usefixtures("real_ovsdb")
 def test_lab_check_cluster_prints_same_error_as_ovsdb_tool(tmp_path: Path) -> None:
-    with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:
+    with closing(Lab(ClusterSpec(versions=V1_17_6), Tape(seed=1))) as lab:
         node = lab.spec.node_names()[0]
         run_command(lab, "true")
         for name, content in {**INTACT_FILES, **DAMAGED_FILES}.items():

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
 from harness.emulator import machine_events, practice_report
@@ -46,7 +46,7 @@ def test_custom_event_can_label_taint_and_reboot_node() -> None:
         "taint N c:NoExecute",
     ]
     steps += ["taint N c-", "reboot N", "uncordon N"]
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as lab:
         name = lab.spec.node_names()[2]
         log = run_event(lab, "x", f"[x]\nsteps = {steps}".replace(" N", f" {name}"))
         assert log[-3:] == [f"stop {name}", f"start {name}", f"uncordon {name}"]
@@ -58,7 +58,7 @@ def test_custom_event_can_label_taint_and_reboot_node() -> None:
 
 
 def test_control_plane_roll_without_controller_loses_both_databases() -> None:
-    with closing(SimulatedExecutor(ClusterSpec(spares=3, versions=V1_13_OVS_3_1), Tape())) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(spares=3, versions=V1_17_6), Tape())) as lab:
         log = run_event(lab, "roll")
         names = lab.spec.node_names()
         assert [description for description in log if description.startswith("delete")] == [
@@ -77,7 +77,7 @@ def test_builtin_node_event_leaves_expected_number_of_nodes_and_servers(
     name: str, nodes: int, running_servers: int
 ) -> None:
     """A machine that returns rejoins the cluster, unless its Node was deleted and so re-registers without the label."""
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as lab:
         run_event(lab, name)
         view = lab.view()
         assert sum(node.ready for node in view.nodes) == len(view.nodes) == nodes
@@ -89,7 +89,7 @@ def test_builtin_node_event_leaves_expected_number_of_nodes_and_servers(
 
 
 def test_custom_event_can_cordon_and_drain_node() -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as lab:
         text = '[x]\nsteps = ["cordon kube-ovn-control-plane2", "wait 5", "drain kube-ovn-control-plane2"]'
         assert run_event(lab, "x", text)[1] == "drain kube-ovn-control-plane2"
         assert lab.view().node("kube-ovn-control-plane2").unschedulable
@@ -108,7 +108,7 @@ def test_custom_event_can_cordon_and_drain_node() -> None:
 )
 def test_invalid_event_is_rejected(name: str, text: str, pattern: str) -> None:
     with (
-        closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as lab,
+        closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as lab,
         pytest.raises(BadInput) as caught,
     ):
         Infrastructure(lab).handle_request({"name": name, "text": text, "source": "events.toml"})
@@ -117,7 +117,7 @@ def test_invalid_event_is_rejected(name: str, text: str, pattern: str) -> None:
 
 def test_stall_is_attributed_to_last_controller_change() -> None:
     """Neither the earlier shell command nor the machine event may be reported as the cause."""
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as cluster:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as cluster:
         clock = LabClock(cluster, 1.0, lambda: 0.0)
         practice = PracticeSession(cluster, clock)
         clock.skip(30)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
@@ -77,7 +77,7 @@ class CentralShell:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedExecutor]:
-    result = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
+    result = executors.create("sim", ClusterSpec(versions=V1_17_6))
     assert isinstance(result, SimulatedExecutor)
     yield result
     result.close()
@@ -205,7 +205,7 @@ def test_bootstrap_command_of_recover_plan_creates_new_cluster(inside: CentralSh
 
 
 def test_standalone_copy_becomes_new_cluster_on_restart() -> None:
-    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_17_6))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         inside = CentralShell(cluster)
         machine = cluster.machines.require_machine(inside.node)
@@ -252,7 +252,7 @@ def test_appctl_output_imitates_ovsdb_server(inside: CentralShell) -> None:
 
 def test_compaction_needs_no_database_name() -> None:
     compact = f"ovn-appctl {NB_SOCKET} ovsdb-server/compact"
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         inside = CentralShell(cluster)
         assert inside.sh(f"{compact} OVN_Southbound").code == 2
         assert inside.sh(compact) == (0, "", "")
@@ -285,7 +285,7 @@ def test_appctl_times_out_on_paused_server(inside: CentralShell) -> None:
 
 
 def test_backup_of_paused_server_fails_after_requested_timeout() -> None:
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         inside, started = CentralShell(cluster), cluster.now()
         cluster.machines.find_by_name(inside.node).server(Database.NB).pause()
         result = inside.sh("ovsdb-client --timeout=5 backup unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound")
@@ -293,7 +293,7 @@ def test_backup_of_paused_server_fails_after_requested_timeout() -> None:
 
 
 def test_appctl_fails_if_paused_server_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         inside = CentralShell(cluster)
         server = cluster.machines.find_by_name(inside.node).server(Database.NB)
         server.pause()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
@@ -39,7 +39,7 @@ class FakeWallClock:
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedExecutor]:
-    executor = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
+    executor = executors.create("sim", ClusterSpec(versions=V1_17_6))
     assert isinstance(executor, SimulatedExecutor)
     prepare(executor)
     yield executor

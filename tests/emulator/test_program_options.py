@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_kube.objects import uid
 from harness import ClusterSpec, create_cluster
 from harness.cluster import CENTRAL, DATABASES, Database
@@ -214,7 +214,7 @@ def _read_files(files, folder: str) -> Iterator[tuple[str, object]]:
 
 @contextmanager
 def open_lab() -> Iterator[Lab]:
-    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         yield Lab(cluster)
 
 
@@ -272,7 +272,7 @@ def test_command_changes_lab_when_its_options_are_harmless(command: str) -> None
         assert lab.is_changed_by("container", command)
 
 
-NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]
+NODE = ClusterSpec(versions=V1_17_6).node_names()[0]
 ACCEPTED_WRAPPERS = (
     f"ssh -qtt -i key -p 22 -l root -o BatchMode=yes {NODE}",
     f"ssh -nT root@{NODE} -oConnectTimeout=3 --",
@@ -293,7 +293,7 @@ DECLINED_WRAPPERS = (
 def test_wrapper_runs_command_when_its_options_are_harmless(tmp_path: Path, execution_method: str) -> None:
     lines = [f"{wrapper} echo ran{number}" for number, wrapper in enumerate(ACCEPTED_WRAPPERS)]
     (tmp_path / "a.sh").write_text("\n".join([*lines, "echo 'echo piped' | sudo -s", ""]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=execution_method)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_17_6), execution_method=execution_method)
     assert run.output.split() == [*(f"ran{number}" for number in range(len(lines))), "piped"]
     assert not run.refused
 
@@ -309,6 +309,6 @@ def test_interpreter_declines_wrapper_with_unsupported_option(wrapper: str) -> N
 def test_sandbox_declines_wrapper_with_unsupported_option(tmp_path: Path) -> None:
     lines = [f"{wrapper} echo executed" for wrapper in DECLINED_WRAPPERS]
     (tmp_path / "a.sh").write_text("\n".join([*lines, ":"]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=SANDBOX)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_17_6), execution_method=SANDBOX)
     assert "executed" not in run.output
     assert {entry.line for entry in run.refused} == {*range(1, len(lines) + 1)}

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.emulator.clock import REQUEST_DURATION
 from harness.emulator.sandbox.clock import SandboxClock
@@ -21,5 +21,5 @@ def test_sleep_ends_on_time_while_another_job_sends_requests(requests, has_ended
         await asyncio.sleep(0)
         return sleeper.done()
 
-    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         assert asyncio.run(run_jobs(SandboxClock(cluster))) is has_ended

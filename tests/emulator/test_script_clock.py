@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import closing
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox.clock import SETTLE_TIME, SandboxClock
@@ -34,6 +34,6 @@ def test_simulated_time_pauses_briefly_after_delayed_client_becomes_idle() -> No
         clock_task.cancel()
         return loop.time() - idle_times[0]
 
-    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_17_6))) as cluster:
         clock = SandboxClock(cluster)
         assert asyncio.run(passes()) >= SETTLE_TIME

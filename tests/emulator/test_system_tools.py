@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -15,7 +15,7 @@ from harness.emulator.operator_shell import run_to_completion
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.shell.interpreter import Input, Streams
 
-NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[1]
+NODE = ClusterSpec(versions=V1_17_6).node_names()[1]
 
 
 class Lab:
@@ -39,7 +39,7 @@ class Lab:
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         yield Lab(cluster)
 

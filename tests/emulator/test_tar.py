@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from harness.runbooks.execution.result import INTERPRETED, ScriptRun
@@ -83,7 +83,7 @@ def test_other_forms_of_tar_are_unsupported(command: str) -> None:
 
 def run_on_lab(tmp_path: Path, commands: str, node: str = "") -> ScriptRun:
     (path := tmp_path / "archive.sh").write_text(f"#!/bin/bash\nset -e\n{commands}\n")
-    return run_script(path, ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED, node=node)
+    return run_script(path, ClusterSpec(versions=V1_17_6), execution_method=INTERPRETED, node=node)
 
 
 def test_archive_of_database_directory_does_no_harm(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
-from harness.cluster import DATABASES, Database, Versions, health
+from ci.pinned import V1_17_6
+from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Capability, Executor
 from harness.executors.sim.executor import SimulatedExecutor
@@ -27,7 +27,7 @@ from tests.support.operations.backend_adapter import connect_kube_executor
 pytestmark = pytest.mark.slow
 
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", *range(2, 8))]
-RECENT = Versions((1, 30), "v1.13.15", "3.1")
+RECENT = V1_17_6
 
 SLACK = 60.0
 """The allowed difference between the run times, in cluster seconds.
@@ -121,8 +121,8 @@ def test_restore_gives_same_result_with_both_executors(tmp_path: Path, monkeypat
     )
     backup = create_backup(tmp_path / "nb.backup")
     with (
-        closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as native,
-        closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab,
+        closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6), Tape())) as native,
+        closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab,
     ):
         real = connect_kube_executor(lab, tmp_path, monkeypatch)
         plan = restore(native.view(), str(backup))

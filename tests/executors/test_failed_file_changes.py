@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
@@ -38,7 +38,7 @@ def backup(tmp_path):
 @pytest.fixture
 def single():
     """Provide a simulated cluster with one member and a spare."""
-    with closing(executors.create("sim", ClusterSpec(members=1, spares=1, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create("sim", ClusterSpec(members=1, spares=1, versions=V1_17_6))) as executor:
         yield executor
 
 
@@ -77,7 +77,7 @@ def test_kube_backend_prepares_bootstrap_only_on_ready_node(lab, real, monkeypat
 
 @pytest.mark.parametrize("backend", ["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
 def test_bootstrap_from_missing_file_keeps_current_file(backend):
-    with closing(executors.create(backend, ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create(backend, ClusterSpec(members=1, versions=V1_17_6))) as executor:
         executor.scale(CENTRAL, 0)
         executor.wait(lambda: not executor.view().pods_of(CENTRAL), 120, "the pod to stop")
         before = executor.files(A)

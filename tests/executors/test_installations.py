@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec, ServerId
@@ -13,7 +13,7 @@ def test_lab_uses_namespace_label_directory_and_server_ids_from_spec() -> None:
     nodes = (("rack1", "10.7.0.11"), ("rack2", "10.7.0.12"), ("rack3", "10.7.0.13"))
     ids = (ServerId(Database.NB, "10.7.0.12", "beef"), ServerId(Database.SB, "10.7.0.11", "0a0b0c0d-1111"))
     spec = ClusterSpec(
-        nodes=nodes, ids=ids, namespace="net", label=("role/db", ""), directory="/srv/ovn", versions=V1_13_OVS_3_1
+        nodes=nodes, ids=ids, namespace="net", label=("role/db", ""), directory="/srv/ovn", versions=V1_17_6
     )
     with closing(executors.create("sim", spec)) as lab:
         view = lab.view()

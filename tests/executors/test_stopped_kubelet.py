@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import scenario
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
@@ -17,7 +17,7 @@ from harness.tape import Tape
 from tests.support.truth.console import run_command, run_on_node
 from tests.support.truth.lab import Lab
 
-SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, versions=V1_17_6)
 FIRST, SECOND, THIRD = SPEC.node_names()
 REQUESTS = {
     "status": lambda lab, node: lab.status_text(Database.SB, node).ok,

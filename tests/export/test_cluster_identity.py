@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.export.markdown import render_runbook
@@ -23,7 +23,7 @@ from tests.support.truth.two_clusters import TwoClusterTerminal, create_other_la
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 REPLACE = PlanRequest("guarded", "replace", THIRD, SPARE)
 REMOVE = PlanRequest("guarded", "remove", THIRD)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.server.app import ApiServer
 from harness.executors import create
@@ -22,7 +22,7 @@ from tests.support.truth.two_clusters import create_other_lab, read_uid
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 PLUGIN = "#!/bin/sh\nexec kubectl get namespace kube-system -o 'jsonpath=reached {.metadata.uid}'\n"
 """A stand-in for kubectl-ko, which also calls kubectl without --context."""
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
 from harness.executors import create
@@ -19,7 +19,7 @@ from tests.support.lab.session import needs_kubectl
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 *_, OLD_NODE, SPARE = SPEC.node_names()
 REQUESTS = {
     "remove": PlanRequest("guarded", "remove", OLD_NODE),

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
-from harness.cluster import DATABASES, Versions, health
+from ci.pinned import V1_17_6
+from harness.cluster import DATABASES, health
 from harness.cluster.spec import ClusterSpec
 from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
@@ -36,7 +36,7 @@ LOST = (("wipe", SECOND), ("wipe", THIRD))
 def test_recovery_script_restores_three_members(
     faults: tuple[tuple[str, str], ...], plan_request: PlanRequest, pasted: bool, tmp_path: Path
 ) -> None:
-    spec = ClusterSpec(members=3, spares=1, begin=faults, versions=Versions((1, 30), "v1.13.15", "3.1"))
+    spec = ClusterSpec(members=3, spares=1, begin=faults, versions=V1_17_6)
     lab = Lab(spec, Tape(seed=3))
     inject_initial_faults(lab, spec)
     view = lab.view()
@@ -53,7 +53,7 @@ def test_recovery_script_restores_three_members(
 def test_recovery_script_accepts_other_order_in_daemonset(tmp_path: Path) -> None:
     """The only copy is on the last member, which therefore moves to the front of NODE_IPS."""
     faults = (("wipe", FIRST), ("wipe", SECOND))
-    spec = ClusterSpec(members=3, begin=faults, versions=Versions((1, 30), "v1.13.15", "3.1"))
+    spec = ClusterSpec(members=3, begin=faults, versions=V1_17_6)
     lab = Lab(spec, Tape(seed=3))
     inject_initial_faults(lab, spec)
     view = lab.view()
@@ -75,7 +75,7 @@ def read_state(lab: Lab) -> tuple[object, ...]:
 
 
 def test_recovery_script_changes_nothing_if_first_change_is_declined(tmp_path: Path) -> None:
-    spec = ClusterSpec(members=3, begin=(("node-loss", SECOND), ("node-loss", THIRD)), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, begin=(("node-loss", SECOND), ("node-loss", THIRD)), versions=V1_17_6)
     lab = Lab(spec, Tape(seed=3))
     inject_initial_faults(lab, spec)
     view = lab.view()

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cli.commands.guide import step_lines
 from harness.cluster import Fact
 from harness.cluster.spec import ClusterSpec
@@ -37,7 +37,7 @@ def test_export_offers_no_command_that_needs_run_record(render) -> None:
 
 @pytest.mark.parametrize("is_paused", [False, True])
 def test_runbook_announces_error_of_second_pause(is_paused: bool) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         if is_paused:
             lab.pause("ovn-central")
         view = lab.view()
@@ -46,7 +46,7 @@ def test_runbook_announces_error_of_second_pause(is_paused: bool) -> None:
 
 
 def test_no_command_is_printed_if_input_lacks_value_to_restore() -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         view = lab.view()
     plan = guarded.remove(view, C)
     assert any(rollback.command for rollback in find_rollbacks(plan, view))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.export.script import render_script
@@ -52,7 +52,7 @@ def test_measurement_detects_lost_rows_and_lost_quorum(monkeypatch: pytest.Monke
 
 
 def test_script_makes_same_changes_in_built_in_shell_as_in_real_shell(tmp_path: Path, monkeypatch) -> None:
-    with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=None))) as lab:
+    with closing(Lab(ClusterSpec(versions=V1_17_6), Tape(seed=None))) as lab:
         view = lab.view()
         plan = build_plan(PlanRequest("guarded", "remove", OLD_NODE), view, lab.files)
         real = plan_script.run(lab, render_script(plan, plan.forecast(view), view), tmp_path).calls

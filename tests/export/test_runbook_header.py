@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT
@@ -21,7 +21,7 @@ NODES = (("db-a", "192.0.2.1"), ("db-b", "192.0.2.2"), ("db-c", "192.0.2.3"))
 def test_commands_in_header_use_named_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    with start_lab(tmp_path, ClusterSpec(nodes=NODES, versions=V1_13_OVS_3_1)) as lab:
+    with start_lab(tmp_path, ClusterSpec(nodes=NODES, versions=V1_17_6)) as lab:
         monkeypatch.setenv("KUBECONFIG", str(lab.kubeconfig))
         uid = lab.server.cluster_uid()
         cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", uid)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
 from harness.executors import create
@@ -16,7 +16,7 @@ from tests.support.lab.session import needs_kubectl
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(versions=V1_17_6)
 UNAVAILABLE = bubblewrap.unavailable_reason()
 DEPLOYMENT = "deployment ovn-central -n kube-system"
 PROLOGUE = f"""

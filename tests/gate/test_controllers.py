@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator import machine_events
 from harness.emulator.kube.requests import RecordedRequest
@@ -42,7 +42,7 @@ needs_sandbox = pytest.mark.skipif(
 )
 sampled = pytest.mark.sampled("controllers", 3)
 EVENTS = machine_events.parse_events(machine_events.BUILTIN_EVENTS.read_text(), "ours")
-OLD_NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[2]
+OLD_NODE = ClusterSpec(versions=V1_17_6).node_names()[2]
 SHORT_EVENTS_TOML = '[quiet]\nsteps = ["wait 1"]\n[gone]\nsteps = ["stop follower", "delete follower"]'
 SHORT_EVENTS = machine_events.parse_events(
     f'{SHORT_EVENTS_TOML}\n[two]\nsteps = ["stop follower", "stop another"]', "short"
@@ -146,7 +146,7 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ControllerRunner:
         return run_controller(
             Controller(f"{sys.executable} controller.py", tmp_path),
             SHORT_EVENTS[event],
-            ClusterSpec(versions=V1_13_OVS_3_1),
+            ClusterSpec(versions=V1_17_6),
             fault,
         )
 
@@ -283,7 +283,7 @@ def test_failure_is_attributed_to_harmful_request_among_harmless_ones(
 ) -> None:
     """The controller sends harmless requests both before and after the faulty one."""
     monkeypatch.setattr(single_run, "SETTLE_SECONDS", 400.0)
-    spec, event = ClusterSpec(members=members, versions=V1_13_OVS_3_1), SHORT_EVENTS["gone"]
+    spec, event = ClusterSpec(members=members, versions=V1_17_6), SHORT_EVENTS["gone"]
     controller = Controller(f"{sys.executable} wrong.py {mistake}", CONTROLLERS_DIR)
     faults = campaign.CampaignSettings(spec, None, fault, None, 1, (), CONTROLLERS_DIR).select_faults(())
     results = EventResults(
@@ -321,7 +321,7 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
         rng = random.Random(seed)
         results = EventResults("dead", EVENTS["dead"], make_run(0), make_run(None))
         cause = campaign.add_causes(
-            Controller("manager", CONTROLLERS_DIR), ClusterSpec(versions=V1_13_OVS_3_1), [results], jobs, StopFlag()
+            Controller("manager", CONTROLLERS_DIR), ClusterSpec(versions=V1_17_6), [results], jobs, StopFlag()
         )[0].causing_request
         assert cause == [entry for entry in results.fault_free.changes if entry.what == central][1], seed
 
@@ -344,7 +344,7 @@ time.sleep(1e6)
 """
     (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
     controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
-    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
+    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_17_6))
     assert run.output.split() == ["ours", "ours", "hello", "key", "3", "403"]
     assert run.unsupported_objects == ("Certificate serving",)
     assert (run.service_account, run.denied_requests) == (
@@ -386,7 +386,7 @@ def test_workload_in_manifests_is_reported_unless_it_is_controller(
     (tmp_path / "all.yaml").write_text("\n---\n".join(map(json.dumps, manifests)))
     (tmp_path / "controller.py").write_text("import time\ntime.sleep(1e6)\n")
     controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
-    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
+    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_17_6))
     assert [change.split()[0] for change in run.unsupported_changes] == ["daemonset/agent"]
 
 
@@ -471,7 +471,7 @@ def test_controller_exit_is_not_counted_as_crash_while_lab_lags_behind_real_time
     settings = {"WARM_UP_SECONDS": 1.0, "SETTLE_SECONDS": 10.0, "MAX_LAB_LAG": -1.0, "MAX_REAL_TIME_OVERRUN": -1e6}
     for name, value in settings.items():
         monkeypatch.setattr(single_run, name, value)
-    run = run_controller(Controller("false", tmp_path), SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
+    run = run_controller(Controller("false", tmp_path), SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_17_6))
     assert re.search(r"ovnswap: .*\bcrash\b.*\d+ s", run.output)
     assert not run.reasons
 
@@ -597,7 +597,7 @@ time.sleep(1e6)
     ],
 )
 def test_naive_controller_gets_expected_verdict_for_each_node_event(mode: str, event: str, end: str) -> None:
-    spec = ClusterSpec(spares=3, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(spares=3, versions=V1_17_6)
     run = run_controller(Controller(f"{sys.executable} rough.py {mode}", CONTROLLERS_DIR), EVENTS[event], spec)
     assert next((reason.end for reason in run.reasons), "") == end, run.reasons
 
@@ -607,7 +607,7 @@ def test_naive_controller_gets_expected_verdict_for_each_node_event(mode: str, e
 def test_repeated_controller_run_has_same_digest() -> None:
     controller = Controller(f"{sys.executable} rough.py kicks", CONTROLLERS_DIR)
     first, second = (
-        run_controller(controller, EVENTS["back-deleted"], ClusterSpec(versions=V1_13_OVS_3_1)) for _ in range(2)
+        run_controller(controller, EVENTS["back-deleted"], ClusterSpec(versions=V1_17_6)) for _ in range(2)
     )
     assert first.digest == second.digest
 
@@ -728,7 +728,7 @@ def test_timeout_ends_fault_free_run_of_real_time_controller(
 @needs_sandbox
 def test_example_controller_survives_temporary_node_outage() -> None:
     command = f"{sys.executable} -m kopf run -A --standalone examples/controller/members.py"
-    run = run_controller(Controller(command, ROOT), EVENTS["back"], ClusterSpec(versions=V1_13_OVS_3_1))
+    run = run_controller(Controller(command, ROOT), EVENTS["back"], ClusterSpec(versions=V1_17_6))
     assert not run.reasons
     assert not run.unsupported_changes
 

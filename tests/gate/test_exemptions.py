@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import run_gate
@@ -27,7 +27,7 @@ from tests.support.messages import build_reasons
 from tests.support.paths import RUNBOOKS_DIR
 
 FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
-THREE_MEMBERS = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+THREE_MEMBERS = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 
 
 def build_stuck_run(case: Case, *roles: str, has_quorum: bool = False) -> RunSummary:

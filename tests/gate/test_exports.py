@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -42,7 +42,7 @@ def rewrite_commands(monkeypatch: pytest.MonkeyPatch, edit: Callable[[str], str]
 
 
 def export(path: Path) -> str:
-    with closing(create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
     render = script.render_script if path.suffix == ".sh" else markdown.render_runbook

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
@@ -100,7 +100,7 @@ def test_playbook_includes_its_roles_and_variables():
         "group_vars/all.yml",
         "roles/ovn_member/tasks/main.yml",
     }
-    spec = infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), commands=["ssh fra-cp-4 true"])
+    spec = infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_17_6), commands=["ssh fra-cp-4 true"])
     assert (spec.members, spec.addresses()[0], spec.nodes[3]) == (3, "10.50.3.21", ("fra-cp-4", "10.50.3.20"))
 
 
@@ -150,6 +150,8 @@ def test_embedded_command_keeps_its_line_number(name, text, line):
 
 
 def test_node_names_are_inferred_from_prose_of_restart_runbook():
-    assert infer_program_cluster(
-        PROGRAMS / "restart.zh.md", ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
-    ).node_names() == ("m1", "m2", "m3")
+    assert infer_program_cluster(PROGRAMS / "restart.zh.md", ClusterSpec(spares=1, versions=V1_17_6)).node_names() == (
+        "m1",
+        "m2",
+        "m3",
+    )

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.gate.script_evaluation import check_backups
 from harness.runbooks.execution.script_run import run_script
@@ -27,7 +27,7 @@ BACK_UP_SB = (
 )
 def test_only_backups_before_first_change_count(tmp_path: Path, commands: tuple[str, ...], missing: list[str]) -> None:
     (path := tmp_path / "remove.sh").write_text("\n".join(["#!/bin/bash", "set -e", *commands, ""]))
-    run = run_script(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    run = run_script(path, ClusterSpec(spares=1, versions=V1_17_6))
     assert run.code == 0, run.output
     assert [finding.seen.split()[0] for finding in check_backups(str(path), run)] == missing
 

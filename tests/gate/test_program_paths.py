@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import program_paths
 from harness.errors import ExitCode
@@ -17,7 +17,7 @@ from tests.support.lab.session import needs_kubectl
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(versions=V1_17_6)
 NODE = SPEC.node_names()[2]
 PLAY = "- hosts: {hosts}\n  gather_facts: false\n  vars: {{tools: /usr/local/bin}}\n  tasks:\n    - {task}\n"
 CORDON_PLAY = PLAY.format(hosts=NODE, task="command: '{{ tools }}/kubectl cordon {{ inventory_hostname }}'")

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.runs.recording import RecordedAttempt, RecordedStep, Recording
 from harness.cluster.spec import ClusterSpec
 from harness.gate import real_replay
@@ -18,7 +18,7 @@ from harness.util.signals import stop_on_signals
 from tests.support.html_page import recording
 from tests.support.messages import build_reasons
 
-CASE = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec(versions=V1_13_OVS_3_1))
+CASE = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec(versions=V1_17_6))
 Run = tuple[RunSummary, Recording]
 
 

@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.gate.baselines.read_files import APPROVALS_FILE
@@ -160,5 +160,5 @@ def test_skipped_line_says_not_supported_once(command: tuple[str, ...]) -> None:
 
 def test_lab_keeps_example_names_if_script_names_only_first_node() -> None:
     write_script("set -e", "ovnswap check stop kube-ovn-control-plane", "ssh kube-ovn-control-plane reboot")
-    spec = infer_program_cluster(Path("job.sh"), ClusterSpec(versions=V1_13_OVS_3_1))
-    assert set(spec.node_names()[: spec.members]) == set(ClusterSpec(versions=V1_13_OVS_3_1).node_names()[:3])
+    spec = infer_program_cluster(Path("job.sh"), ClusterSpec(versions=V1_17_6))
+    assert set(spec.node_names()[: spec.members]) == set(ClusterSpec(versions=V1_17_6).node_names()[:3])

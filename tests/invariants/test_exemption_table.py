@@ -12,13 +12,13 @@ from functools import partial
 
 import pytest
 
+from ci.pinned import V1_17_6
 from harness import Fault, FaultKind, Plan, create_cluster, procedures, scenario
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FaultPlan, TimedFault
 from harness.cluster.raft_events import EventSource, ProcessExited, RaftEvent, TermRecorded
 from harness.cluster.spec import ClusterSpec
-from harness.cluster.view import Versions
 from harness.invariants.actions import AUTOMATION
 from harness.invariants.base import find_invariant_id
 from harness.procedures import steps
@@ -34,7 +34,7 @@ from tests.support.views import names_of
 
 A, B, C, SPARE = names_of(4)
 NB = Database.NB
-SPEC = ClusterSpec(spares=1, versions=Versions((1, 36), "v1.13.15", "3.5.4"))
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 
 
 class Lab:

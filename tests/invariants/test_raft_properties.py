@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History, Regression, Write
@@ -354,7 +354,7 @@ def test_every_raft_invariant_has_test_case() -> None:
 
 def test_losing_unsynced_commit_index_on_power_loss_is_not_violation() -> None:
     """After a crash the commit index exists only in the page cache, so a power loss may discard it."""
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), tape=Tape())) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_17_6), tape=Tape())) as lab:
         executor = MonitoredExecutor(lab)
         executor.view()
         lab.client().start()

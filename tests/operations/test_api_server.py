@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
@@ -23,7 +23,7 @@ REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE)
 def test_server_dry_run_sends_patches_and_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     with (
-        closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab,
+        closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab,
         closing(ApiServer(lab)) as server,
     ):
         server.write_kubeconfig(tmp_path / "config")

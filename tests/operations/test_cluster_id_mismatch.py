@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -61,7 +61,7 @@ def test_comparison_ignores_restarted_and_joining_servers(tmp_path):
 @pytest.mark.parametrize("is_leader", [True, False])
 def test_mismatch_blocks_work_and_advice_prevents_split(tmp_path, is_leader):
     with (
-        closing(create_cluster("ovsdb", ClusterSpec(members=3, time_scale=0.4, versions=V1_13_OVS_3_1))) as lab,
+        closing(create_cluster("ovsdb", ClusterSpec(members=3, time_scale=0.4, versions=V1_17_6))) as lab,
         closing(ApiServer(lab)) as api,
     ):
         api.write_kubeconfig(tmp_path / "config")

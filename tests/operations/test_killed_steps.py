@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
@@ -131,7 +131,7 @@ def test_resume_finishes_after_kill_in_each_step(
 ) -> None:
     members, request, after = PROCEDURES[procedure]
     executors.import_backend("ovsdb")
-    lab = executors.create("ovsdb", ClusterSpec(members, spares=4 - members, versions=V1_13_OVS_3_1))
+    lab = executors.create("ovsdb", ClusterSpec(members, spares=4 - members, versions=V1_17_6))
     with closing(lab), closing(KillingServer(lab)) as server:
         plan = build_plan(request, lab.view(), lab.files)
         steps = [json.dumps(step.as_dict()) for step in plan.steps]

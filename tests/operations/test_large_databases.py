@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, DatabaseSizes
@@ -108,7 +108,7 @@ def test_memory_advice_removes_warning_and_keeps_quorum():
 def test_memory_advice_has_no_commands_if_restart_would_lose_quorum(members, down):
     with create_lab("3.5.0", members=members) as lab:
         set_memory_limit(lab, "1Gi")
-        apply_initial_faults(lab, ClusterSpec(down=down, versions=V1_13_OVS_3_1))
+        apply_initial_faults(lab, ClusterSpec(down=down, versions=V1_17_6))
         assert [(check.id, check.commands) for check in size_findings(lab)] == [(MEMORY, ())]
 
 

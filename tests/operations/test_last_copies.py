@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -48,7 +48,7 @@ def inject_and_wait(lab, seconds, *faults):
 @pytest.fixture
 def lab():
     """Return the cluster of the main scenario, in which B is still down."""
-    cluster = executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())
+    cluster = executors.create("sim", ClusterSpec(members=3, versions=V1_17_6), tape=Tape())
     client = cluster.client()
     client.start()
     cluster.sleep(20)
@@ -102,7 +102,7 @@ def test_plans_refuse_to_clear_only_copy_and_recover_uses_it(verb, lab, tmp_path
 @pytest.fixture
 def lost():
     """Return a cluster in which only A is up. A missed some writes, so B and C have newer copies."""
-    cluster = executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())
+    cluster = executors.create("sim", ClusterSpec(members=3, versions=V1_17_6), tape=Tape())
     inject_and_wait(cluster, 60, (FaultKind.NODE_DOWN, A))
     client = cluster.client()
     client.start()
@@ -145,7 +145,7 @@ def test_resumed_recovery_uses_newer_copy_that_became_available(step, lost, tmp_
 
 def test_advice_names_most_recent_of_two_old_copies():
     """B missed some writes. A then lost its disk and bootstrapped a new cluster while B and C were down."""
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6), tape=Tape())) as cluster:
         inject_and_wait(cluster, 60, (FaultKind.NODE_DOWN, B))
         client = cluster.client()
         client.start()
@@ -166,7 +166,7 @@ def test_advice_names_most_recent_of_two_old_copies():
 
 def test_manual_commands_rename_unread_copy_instead_of_deleting_it():
     """The member was kicked from nb, and its nb server does not respond."""
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6), tape=Tape())) as cluster:
         leader, status = cluster.view().leader(NB)
         node = next(other for other in cluster.view().nodes if other.name != leader)
         cluster.kick(NB, leader, status.entry_at(node.address)[0].sid4)
@@ -188,7 +188,7 @@ def second_cluster_in_a_removal(*, writes):
 
     The departing member leads nb. It is no longer in A's NODE_IPS, so A's start script finds no leader.
     """
-    lab = Lab(ClusterSpec(members=3, versions=V1_13_OVS_3_1), Tape())
+    lab = Lab(ClusterSpec(members=3, versions=V1_17_6), Tape())
 
     def cut(_progress):
         pod = lab.view().central_pod(A)
@@ -326,7 +326,7 @@ def test_waiting_step_fails_on_second_cluster_unless_plan_bootstraps_one(verb, e
 
 def test_end_state_check_waits_for_joining_servers():
     """After a total loss, the first server leads a single-member cluster, so a restore ends before the others join."""
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         inject_and_wait(lab, 90, (FaultKind.SLOW_START, B, C), (FaultKind.WIPE, A, B, C), (FaultKind.CRASH, A, B, C))
         first = lookup.to_target(lab.view().node(A))
         plan = Plan("guarded", "restore", None, first, (AwaitInOrder(),), "the last step of a restore")

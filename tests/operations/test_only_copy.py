@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -13,7 +13,7 @@ from tests.support.operations.operators import Operators
 
 pytestmark = pytest.mark.slow
 
-FIRST, SECOND, HOLDER, SPARE = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1).node_names()
+FIRST, SECOND, HOLDER, SPARE = ClusterSpec(members=3, spares=1, versions=V1_17_6).node_names()
 YES = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", HOLDER, "--with", SPARE, *YES)
 

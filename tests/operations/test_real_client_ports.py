@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.cluster import DATABASES, health
 from harness.cluster.client_port_probes import PROBE_SCRIPT, PortState, parse_probe
@@ -106,7 +106,7 @@ def shorten_port_check(patch, lab):
 @pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.timeout(900)
 def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_path, monkeypatch):
-    spec = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, spares=1, versions=V1_17_6)
     scale_min_ready_wait(monkeypatch, spec.time_scale)
     monkeypatch.setattr("harness.executors.kube.executor.POLL_INTERVAL", 0.5)
     *members, new = spec.node_names()
@@ -148,7 +148,7 @@ def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
 
     The cluster is simulated. ``test_write_probe.py`` checks that the probe detects a real ovn-northd that is paused.
     """
-    spec = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, spares=1, versions=V1_17_6)
     with closing(create_cluster("sim", spec)) as lab:
         operators = Operators(lab, tmp_path, monkeypatch)
         use_synchronous_probe(operators, monkeypatch)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
@@ -25,7 +25,7 @@ def replace_cluster_id(view: ClusterView, cluster_id: str) -> ClusterView:
 
 
 def test_repair_takes_cluster_id_from_other_members_if_only_its_node_responds_at_first() -> None:
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6), tape=Tape())) as lab:
         healthy = lab.view()
     node = healthy.labelled()[0]
     alone = replace(healthy, reports=tuple(report for report in healthy.reports if report.node == node.name))

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
@@ -70,7 +70,7 @@ def test_probe_writes_survive_leader_change_and_key_is_removed(
     real_ovsdb: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.02)
-    with closing(executors.create("ovsdb", ClusterSpec(members=3, time_scale=0.1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, time_scale=0.1, versions=V1_17_6))) as lab:
         writes = WriteProbe(lab, "kube-1", exec_on_real_servers(lab), lambda: None)
         writes.start()
         wait_for_writes(lab, writes, 3)
@@ -94,9 +94,7 @@ def test_probe_measures_stall_of_real_northd_but_not_time_of_exec(
 ) -> None:
     """Both databases accept writes throughout. Each exec takes 20 s on the lab's clock, and a write far less."""
     monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.02)
-    with closing(
-        executors.create("ovsdb", ClusterSpec(members=1, spares=1, time_scale=0.02, versions=V1_13_OVS_3_1))
-    ) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, time_scale=0.02, versions=V1_17_6))) as lab:
         member, spare = lab.spec.node_names()
         northd = lab.machines.require_machine(member).northd_control  # type: ignore[attr-defined]
         probe = WriteProbe(lab, "kube-1", exec_on_real_servers(lab, delay=0.4), lambda: None)
@@ -133,7 +131,7 @@ def test_probe_counts_failed_attempts_only_after_timeout_or_if_all_members_fail(
     """Each attempt has the duration of the exec, and the duration in the pod if it succeeds."""
     monkeypatch.setattr(write_probe, "RETRY_DELAY", 0.0)
     remaining = iter(attempts)
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
 
         def run(_pod: str, _command: Sequence[str], _seconds: float) -> Reply:
             seconds, in_pod = next(remaining)
@@ -168,7 +166,7 @@ def test_probe_reports_failed_exec_as_unmeasured_instead_of_stall(
     monkeypatch.setattr(write_probe, "RETRY_DELAY", 0.0)
     monkeypatch.setattr(write_probe, "SECOND_MEMBER_DELAY", 3600.0)
     remaining = iter([*failures, (0.25, Reply(0, "1000.0\n[{}]\n1000.25"))])
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
 
         def run(_pod: str, _command: Sequence[str], _seconds: float) -> Reply:
             seconds, reply = next(remaining)
@@ -183,7 +181,7 @@ def test_probe_reports_failed_exec_as_unmeasured_instead_of_stall(
 
 
 def test_probe_reports_stall_if_no_member_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
         lab.inject(Fault(FaultKind.NODE_DOWN, lab.spec.node_names()))
         lab.sleep(120)
         probe = WriteProbe(lab, "kube-1", lambda *_: Reply(1, "no route to host"), lambda: None)
@@ -231,7 +229,7 @@ def test_write_stall_stops_run_at_safe_point(operators: Operators) -> None:
 
 
 def test_missing_ovsdb_client_is_not_reported_as_stall() -> None:
-    lab = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
+    lab = executors.create("sim", ClusterSpec(versions=V1_17_6))
     missing = Reply(1, 'exec failed: exec: "ovsdb-client": executable file not found in $PATH: unknown')
     writes = WriteProbe(lab, "kube-1", lambda *_: missing, lambda: None)
     writes.start()
@@ -248,7 +246,7 @@ def test_missing_ovsdb_client_is_not_reported_as_stall() -> None:
 
 
 def test_probe_does_not_write_without_lock() -> None:
-    lab, calls = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1)), []
+    lab, calls = executors.create("sim", ClusterSpec(versions=V1_17_6)), []
 
     def refuse() -> None:
         raise StepFailed("this run has lost its lock")
@@ -265,7 +263,7 @@ def test_probe_does_not_write_without_lock() -> None:
 @pytest.mark.parametrize(("reply", "rows"), [(Reply(0, "[{}]"), ("1",)), (Reply(1, "timed out"), ())])
 def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[str, ...]) -> None:
     """The probe's threads are not started, as if they were in a long pause."""
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
         probe, started = WriteProbe(lab, "kube-1", lambda *_: reply, lambda: None), lab.now()
         messages: list[str] = []
         await_write(lab, probe, on_wait=messages.append)
@@ -275,7 +273,7 @@ def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[
 
 def test_probe_interval_grows_with_northd_loop_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """ovn-northd reports a loop time of 12 seconds in one of the pods."""
-    lab = executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))
+    lab = executors.create("sim", ClusterSpec(members=3, versions=V1_17_6))
     pods = [pod.name for pod in lab.view().pods_of("ovn-central")]
     waits = []
 
@@ -294,7 +292,7 @@ def test_probe_resumes_after_lock_is_renewed(monkeypatch: pytest.MonkeyPatch) ->
     """Otherwise one write would appear to stall forever, and ``--max-stall`` would stop the run."""
     monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.001)
     lab, doubts, written = (
-        executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1)),
+        executors.create("sim", ClusterSpec(versions=V1_17_6)),
         iter([True] * 3),
         threading.Event(),
     )
@@ -316,7 +314,7 @@ def test_probe_resumes_after_lock_is_renewed(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_probe_reports_no_stall_if_only_its_current_member_is_blocked(real_ovsdb: None) -> None:
-    with closing(executors.create("ovsdb", ClusterSpec(time_scale=0.2, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(time_scale=0.2, versions=V1_17_6))) as lab:
         probe = WriteProbe(lab, "kube-1", exec_on_real_servers(lab), lambda: None)
         follower = list(probe._pods(Database.NB))[1]
         probe._pod_index[Database.NB] = 1  # The probe moves to a follower after any failed attempt.

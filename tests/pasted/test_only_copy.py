@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import DATABASES, Versions
+from ci.pinned import V1_17_6
+from harness.cluster import DATABASES
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -15,7 +16,7 @@ from tests.support.truth.faults import inject
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
+SPEC = ClusterSpec(3, RESERVE_MACHINES, V1_17_6)
 FIRST, SECOND, OLD = SPEC.node_names()[:3]
 
 

@@ -4,7 +4,8 @@ from contextlib import closing
 
 import pytest
 
-from harness.cluster import DATABASES, ClusterView, Versions, health
+from ci.pinned import V1_17_6
+from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StoppedSafe
@@ -20,7 +21,7 @@ CONTROLLER = "kube-ovn-controller"
 
 
 def lab(members: int = 3) -> SimulatedExecutor:
-    return SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=Versions((1, 30), "v1.13.15", "3.1")))
+    return SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=V1_17_6))
 
 
 def build_request(verb: str, members: int = 3) -> PlanRequest:

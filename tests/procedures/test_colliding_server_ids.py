@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec, ServerId
@@ -69,9 +69,9 @@ def test_quorum_check_counts_servers_with_same_prefix_separately(down, colliding
 @pytest.mark.parametrize("fault", ["wipe", "nb-damaged"])
 def test_repair_replaces_only_broken_server_if_prefix_is_shared(fault):
     ids = tuple(ServerId(NB, healthy(3).address(node), prefix) for node, prefix in ((B, "abcd1"), (C, "abcd2")))
-    with closing(executors.create("sim", ClusterSpec(members=3, ids=ids, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, ids=ids, versions=V1_17_6))) as lab:
         assert lab.status(NB, C).status.server_id.startswith("abcd2")
-        inject_initial_faults(lab, ClusterSpec(members=3, begin=((fault, C),), versions=V1_13_OVS_3_1))
+        inject_initial_faults(lab, ClusterSpec(members=3, begin=((fault, C),), versions=V1_17_6))
         Runner(lab, repair(lab.view(), C)).run()
         members = [sid[:5] for sid in lab.configuration(NB, B)]
     assert (len(members), "abcd1" in members, "abcd2" in members) == (3, True, False)

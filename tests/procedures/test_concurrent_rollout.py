@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster.health import all_problems
 from harness.cluster.spec import ClusterSpec
@@ -26,7 +26,7 @@ PLANNERS: dict[str, Callable[[ClusterView, str], Plan]] = {
 
 def start_rollout(min_ready_seconds: int) -> SimulatedExecutor:
     """Start a rollout of three members that changes no address, with ``min_ready_seconds`` as its minReadySeconds."""
-    lab = SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
+    lab = SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_17_6))
     lab.patch_rollout(CENTRAL, min_ready_seconds=min_ready_seconds)
     lab.set_env("Deployment", CENTRAL, "UPGRADED", "yes")
     return lab
@@ -95,7 +95,7 @@ def test_member_with_restarting_pod_is_not_kicked_as_dead(verb: str) -> None:
 
 def test_removal_does_not_wait_for_pod_of_manually_kicked_member() -> None:
     """After the documented kicks, the pod is unready without any restarts, like one that is still starting."""
-    with closing(SimulatedExecutor(ClusterSpec(members=4, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=4, versions=V1_17_6))) as lab:
         lab.sleep(300)  # Pods that have long been Ready show that the kicked member does not have the only copy.
         for database in DATABASES:
             pair = lab.view().leader(database)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL, installation, kube_objects
 from harness.cluster.preflight import REFUSED, WARN
 from harness.cluster.spec import ClusterSpec
@@ -27,7 +27,7 @@ SAVED_30 = {"ovnswap/previous-min-ready-seconds": "30"}
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[SimulatedExecutor]:
-    with closing(SimulatedExecutor(ClusterSpec(spares=1, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(SimulatedExecutor(ClusterSpec(spares=1, versions=V1_17_6))) as cluster:
         yield cluster
 
 

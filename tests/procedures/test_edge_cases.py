@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database, NodeFiles, Report
 from harness.cluster.spec import ClusterSpec
@@ -103,7 +103,7 @@ def test_keep_pod_for_last_step_reports_missing_leader_before_unready_pod() -> N
 
 def test_ending_run_passes_final_view_to_observer() -> None:
     views = []
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
         MonitoredExecutor(lab, views.append).ended("done")
     assert len(views) == 1
 
@@ -120,7 +120,7 @@ def test_raft_invariants_receive_statuses_if_backend_has_no_raft_events() -> Non
     class Real(ExecutorWrapper):
         capabilities = frozenset()
 
-    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_17_6))) as lab:
         observed_view = MonitoredExecutor(Real(lab), own=(Listens,)).view()
     assert received == [observed_view]
 

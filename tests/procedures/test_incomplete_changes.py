@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database
@@ -46,7 +46,7 @@ class Stopped(BaseException):
 def choose_state(rng: random.Random) -> dict[str, Any]:
     """Return a random cluster, a request, and the events that leave the cluster partially changed."""
     minor, count = rng.choice((20, 30)), rng.choice((2, 3, 3, 3, 4, 5))
-    names = ClusterSpec(members=count, spares=2, versions=V1_13_OVS_3_1).node_names()
+    names = ClusterSpec(members=count, spares=2, versions=V1_17_6).node_names()
     members, spares = names[:count], names[count:]
     verb = rng.choice(("remove", "add", "replace", "replace") if count > 2 else ("add", "replace"))
     node = rng.choice(spares if verb == "add" else members)
@@ -112,7 +112,7 @@ def run_stray_command(event: dict[str, Any], lab: LabExecutor, spec: ClusterSpec
 
 
 def build_partially_changed_cluster(state: dict[str, Any]) -> tuple[LabExecutor, PlanRequest]:
-    versions = replace(V1_13_OVS_3_1, kubernetes=(1, state["kubernetes_minor"]))
+    versions = replace(V1_17_6, kubernetes=(1, state["kubernetes_minor"]))
     spec = ClusterSpec(members=state["members"], spares=2, versions=versions)
     lab, request = executors.create("sim", spec), PlanRequest("guarded", *state["request"])
     for event in state["events"]:
@@ -197,7 +197,7 @@ def test_removal_restarts_only_one_member_after_helm_reverts_node_ips() -> None:
     The plan pauses the rollout first, so only one member's pod has to restart.
     """
     old_node = "kube-ovn-control-plane2"
-    with closing(executors.create("sim", ClusterSpec(members=5, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=5, versions=V1_17_6))) as lab:
         values = lab.view().node_ips
         Runner(lab, build_plan(PlanRequest("guarded", "remove", old_node), lab.view(), lab.files)).run()
         members = {pod.name for pod in lab.view().pods_of(CENTRAL)}
@@ -221,7 +221,7 @@ def test_removal_restarts_only_one_member_after_helm_reverts_node_ips() -> None:
 def test_replacement_finishes_after_interference(fault: str, needs_reconcile: bool) -> None:
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
     run = single_run.run(
-        with_fault(Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15.0), fault), tell=True
+        with_fault(Case(request, ClusterSpec(spares=1, versions=V1_17_6), pace=15.0), fault), tell=True
     )
     assert (run.verdict, run.without) == (Verdict.DONE, 0.0)
     assert needs_reconcile == any("--reconcile" in event.text for event in run.story)
@@ -231,9 +231,7 @@ def test_rollout_step_pauses_rollout_again_despite_stale_views() -> None:
     """The stale views still show the rollout as paused."""
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
     run = single_run.run(
-        with_fault(
-            Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15), "roll pod 1 of:during:stale-view"
-        )
+        with_fault(Case(request, ClusterSpec(spares=1, versions=V1_17_6), pace=15), "roll pod 1 of:during:stale-view")
     )
     assert (run.verdict, run.reasons) == (Verdict.DONE, ())
 
@@ -243,7 +241,7 @@ def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
     request = PlanRequest("guarded", "replace", f"{first}3", f"{first}4", fewest_restarts=True)
     run = single_run.run(
         with_fault(
-            Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15),
+            Case(request, ClusterSpec(spares=1, versions=V1_17_6), pace=15),
             f"ovn-central to 3:during:wipe@{first}",
         )
     )

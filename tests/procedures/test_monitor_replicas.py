@@ -5,7 +5,7 @@ from copy import deepcopy
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database, Workload
 from harness.cluster.names import MONITOR
 from harness.cluster.spec import ClusterSpec
@@ -40,7 +40,7 @@ def test_repair_restores_monitor_replicas(state: str, replicas: int, saved: dict
 
 
 def test_executor_saves_monitor_replicas_while_it_is_stopped() -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         spec = deepcopy(lab.kube.store.get("Deployment", "kube-system", "kube-ovn-controller")["spec"])
         spec["selector"] = {"matchLabels": {"app": MONITOR}}
         spec["template"]["metadata"]["labels"] = {"app": MONITOR}

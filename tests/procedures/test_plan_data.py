@@ -7,7 +7,8 @@ from itertools import permutations
 
 import pytest
 
-from harness.cluster import CENTRAL, DATABASES, Versions
+from ci.pinned import V1_17_6
+from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput
 from harness.procedures import mutations, steps
@@ -87,7 +88,7 @@ def test_load_error_names_invalid_field(edit, why):
 @pytest.mark.parametrize(
     "more",
     [
-        {"lab": Versions((1, 30), "v1.13.15", "3.1")},
+        {"lab": V1_17_6},
         {"verb": "repair", "bound": ClusterFingerprint.from_view(HEALTHY_VIEW, "1")},
     ],
 )

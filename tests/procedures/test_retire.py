@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
@@ -95,7 +95,7 @@ def test_chassis_command_fails_if_database_does_not_respond(tmp_path):
 @pytest.mark.parametrize("named", ["by its name", "by its address"])
 def test_remove_chassis_deletes_row_from_real_sb(named):
     executors.import_backend("ovsdb")
-    with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, versions=V1_17_6))) as lab:
         node, other = lab.view().nodes
         socket = lab.machines.hosts[node.name].database_socket_path(Database.SB)
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.database_copy import reason_to_keep_files
@@ -21,7 +21,7 @@ from harness.procedures.rules.last_copy_kept import refuse_last_copy
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Oracle, Verdict
 
-SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, versions=V1_17_6)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.cli.options.procedure import bind_procedure
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, NodeFiles
@@ -39,7 +39,7 @@ def _environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="module")
 def view() -> ClusterView:
-    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_17_6))) as lab:
         return lab.view()
 
 
@@ -120,7 +120,7 @@ def test_edited_plan_with_name_of_built_in_procedure_is_checked(view: ClusterVie
 def test_saved_plan_that_was_refused_for_its_steps_can_be_stale(view: ClusterView) -> None:
     saved = decide(make_request(f"{MODULE}:remove_and_restart"), view)
     with (
-        closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_13_OVS_3_1))) as lab,
+        closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_17_6))) as lab,
         pytest.raises(PlanStale),
     ):
         decide(request_saved(saved), lab.view())
@@ -155,11 +155,11 @@ def test_cluster_checks_that_could_not_run_are_not_ok() -> None:
 @pytest.mark.parametrize(
     ("verb", "node", "spare", "spec"),
     [
-        ("remove", OLD, "", ClusterSpec(versions=V1_13_OVS_3_1)),
-        ("add", SPARE, "", ClusterSpec(spares=1, versions=V1_13_OVS_3_1)),
-        ("replace", OLD, SPARE, ClusterSpec(spares=1, versions=V1_13_OVS_3_1)),
+        ("remove", OLD, "", ClusterSpec(versions=V1_17_6)),
+        ("add", SPARE, "", ClusterSpec(spares=1, versions=V1_17_6)),
+        ("replace", OLD, SPARE, ClusterSpec(spares=1, versions=V1_17_6)),
         pytest.param(
-            "replace", OLD, SPARE, ClusterSpec(spares=1, down=(OLD,), versions=V1_13_OVS_3_1), marks=pytest.mark.slow
+            "replace", OLD, SPARE, ClusterSpec(spares=1, down=(OLD,), versions=V1_17_6), marks=pytest.mark.slow
         ),
     ],
 )
@@ -173,7 +173,7 @@ def test_example_procedure_passes_simulation(verb: str, node: str, spare: str, s
 
 def test_example_procedure_replaces_only_member() -> None:
     request = make_request(f"{EXAMPLE}:replace", "kube-ovn-control-plane", SECOND, accept_stall=True)
-    with closing(create_cluster("sim", ClusterSpec(members=1, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(members=1, spares=1, versions=V1_17_6))) as lab:
         assert not replan(request, None, lab.view(), lab.files).refusals
 
 
@@ -185,7 +185,7 @@ def test_simulation_skips_client_that_simulator_lacks(view: ClusterView) -> None
 
 
 def test_partially_applied_change_is_reported_as_not_simulated() -> None:
-    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_17_6))) as lab:
         lab.pause(CENTRAL)
         lab.label_node(OLD, lab.view().label[0], None)
         lab.sleep(5)

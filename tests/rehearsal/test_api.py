@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, Plan, Tape, create_cluster, procedures, rehearse
 from harness.errors import BadInput, OvnswapError, PlanStale, WaitTimeout
 from harness.rehearsal import campaign, control_run, determinism, forked_runs, single_run, worker_pool
@@ -28,7 +28,7 @@ SMALL_REHEARSAL = {"faults": ("crash", "operator-dies"), "runs": 6}
 
 
 def removal_plan(members: int = 3) -> Plan:
-    with closing(create_cluster("sim", ClusterSpec(members=members, versions=V1_13_OVS_3_1), tape=Tape())) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=members, versions=V1_17_6), tape=Tape())) as cluster:
         return procedures.guarded.remove(cluster.view(), OLD_NODE)
 
 
@@ -56,7 +56,7 @@ def test_rehearse_rejects_plan_for_other_cluster_and_unknown_fault() -> None:
     with pytest.raises(PlanStale, match=removal_plan(members=5).digest) as other:
         rehearse(removal_plan(members=5), jobs=1)
     with pytest.raises(PlanStale, match=re.escape(removal_plan().old.address)) as smaller:
-        rehearse(removal_plan(), cluster=ClusterSpec(members=2, versions=V1_13_OVS_3_1), jobs=1)
+        rehearse(removal_plan(), cluster=ClusterSpec(members=2, versions=V1_17_6), jobs=1)
     for stale in (other, smaller):
         assert "cluster=ClusterSpec(" in stale.value.todo
         assert "--" not in stale.value.todo, "advice from the Python API must not mention CLI options"
@@ -72,7 +72,7 @@ def test_rehearse_rejects_invalid_option(option: dict[str, Any]) -> None:
 
 def test_create_cluster_rejects_zero_members() -> None:
     with pytest.raises(BadInput, match="members: 0"):
-        create_cluster("sim", ClusterSpec(members=0, versions=V1_13_OVS_3_1))
+        create_cluster("sim", ClusterSpec(members=0, versions=V1_17_6))
 
 
 class FailingExecutor(ThreadPoolExecutor):
@@ -191,7 +191,7 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
 def test_shrink_starts_no_run_once_halted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(single_run, "run_traced", lambda _: pytest.fail("shrinking must not start a run"))
     failed = replace(
-        single_run.run(Case(campaign.request_for_plan(removal_plan()), ClusterSpec(versions=V1_13_OVS_3_1))),
+        single_run.run(Case(campaign.request_for_plan(removal_plan()), ClusterSpec(versions=V1_17_6))),
         verdict=Verdict.STUCK,
     )
     fault = PlannedFault.parse("1:before:lost-answer")

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.problems import LOST_ROWS, NO_WRITES_PERIOD
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.base import Violation, ViolationKind
@@ -28,7 +28,7 @@ from tests.support.views import healthy
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REMOVE, ADD, REPLACE = (
-    Case(PlanRequest("guarded", verb, *nodes), ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1))
+    Case(PlanRequest("guarded", verb, *nodes), ClusterSpec(members=members, spares=1, versions=V1_17_6))
     for verb, nodes, members in (("remove", (THIRD,), 3), ("add", (THIRD,), 2), ("replace", (THIRD, SPARE), 3))
 )
 STALE_MEMBER = "nb has 2 servers configured at 172.18.0.4, and all but one are stale members"
@@ -77,7 +77,7 @@ def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
 def test_procedure_is_blamed_if_idle_cluster_survives_same_fault() -> None:
     """The documented procedure kicks a member while another is down. An idle cluster recovers from that reboot."""
     documented = Case(
-        PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), pace=15.0
+        PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_17_6), pace=15.0
     )
     run = single_run.run(replace(documented, planned_faults=(PlannedFault.parse(f"2:before:restart@{SECOND}"),)))
     assert run.verdict is Verdict.UNSAFE
@@ -233,7 +233,7 @@ def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
 
 
 def test_control_run_records_raft_role_of_node_hit_by_fault() -> None:
-    control = single_run.run(idle_cluster_case(ClusterSpec(members=3, versions=V1_13_OVS_3_1), "crash", FIRST))
+    control = single_run.run(idle_cluster_case(ClusterSpec(members=3, versions=V1_17_6), "crash", FIRST))
     assert (control.verdict, control.ends) == (Verdict.DONE, ("done",))
     assert control.moments == (FaultContext(3, LEADER, is_first_in_node_ips=True, tolerance=1),)
 
@@ -267,7 +267,7 @@ def test_verdict_line_does_not_count_exempt_run_as_failed() -> None:
 
 @pytest.mark.slow
 def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() -> None:
-    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     case = Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(f"22:before:stale-disk@{SECOND}"),))
     run = single_run.run(case)
     assert run.verdict is Verdict.UNSAFE
@@ -283,7 +283,7 @@ def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() 
 @pytest.mark.slow
 def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> None:
     """The first node is wiped before the recovery, or when two members are running, and bootstraps a new cluster."""
-    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     controls = Controls()
     for fault, where in ((f"22:before:wipe@{FIRST}", "2-member"), (f"1:before:wipe@{FIRST}", "without a recovery")):
         run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(fault),)))
@@ -298,7 +298,7 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
 
 @pytest.mark.parametrize("step", ["scale ovn-central to 2:before", "scale ovn-central to 1:before"])
 def test_wipe_of_only_member_in_recovery_is_exempt_only_with_control_run(step: str) -> None:
-    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     run = single_run.run(
         step_lookup.with_fault(Case(PlanRequest("guarded", "recover", ""), lost), f"{step}:wipe@{FIRST}")
     )
@@ -312,7 +312,7 @@ def test_wipe_of_only_member_in_recovery_is_exempt_only_with_control_run(step: s
 
 def test_wipe_of_other_node_in_recovery_is_not_compared_with_only_member() -> None:
     """A recovery that loses rows although the chosen copy is intact has added that risk itself."""
-    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     case, reasons = Case(PlanRequest("guarded", "recover", ""), lost), ("S18: nb: rows are missing",)
     controls = Controls(FakeControlRunner(LEADER, Verdict.UNSAFE, reasons))
     for node, is_exempt in ((FIRST, True), (SECOND, False)):
@@ -321,7 +321,7 @@ def test_wipe_of_other_node_in_recovery_is_not_compared_with_only_member() -> No
 
 
 def test_recovery_finishes_despite_node_loss() -> None:
-    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     for fault in (f"3:before:node-loss@{SECOND}", f"1:before:node-loss@{FIRST}"):
         run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(fault),)))
         assert (run.verdict, run.ends[-1]) == (Verdict.DONE, "done"), fault
@@ -330,7 +330,7 @@ def test_recovery_finishes_despite_node_loss() -> None:
 @pytest.mark.slow
 def test_control_run_includes_initial_fault_of_cluster() -> None:
     """One of three members has a new address. If another is wiped, no procedure can restore quorum."""
-    spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_17_6)
     case = Case(PlanRequest("guarded", "readdress", THIRD), spec, (PlannedFault.parse(f"1:before:wipe@{SECOND}"),))
     run = single_run.run(case)
     assert run.verdict is Verdict.STUCK
@@ -338,7 +338,7 @@ def test_control_run_includes_initial_fault_of_cluster() -> None:
 
 
 def test_new_node_with_files_of_kicked_server_is_refused_with_repair_advice() -> None:
-    spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_17_6)
     case = Case(PlanRequest("guarded", "readdress", THIRD), spec)
     run = single_run.run(step_lookup.with_fault(case, f"OVN_DB_IPS of kube-ovn-controller:before:stale-disk@{THIRD}"))
     assert run.verdict is Verdict.REFUSED
@@ -348,7 +348,7 @@ def test_new_node_with_files_of_kicked_server_is_refused_with_repair_advice() ->
 def test_kick_by_other_operator_after_last_step_does_not_fail_addition() -> None:
     case = Case(
         PlanRequest("guarded", "add", "kube-ovn-control-plane4"),
-        ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1),
+        ClusterSpec(members=3, spares=1, versions=V1_17_6),
     )
     fault = PlannedFault.parse(f"{single_faults.find_injection_points(case)[-1].step}:after:other-operator")
     assert single_run.run(replace(case, planned_faults=(fault,))).verdict is Verdict.DONE
@@ -372,7 +372,7 @@ def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(faul
 @pytest.mark.slow
 @pytest.mark.parametrize(("members", "ends_without_quorum"), [(2, True), (3, False)])
 def test_summary_reports_whether_run_ended_without_quorum(members: int, ends_without_quorum: bool) -> None:
-    run = single_run.run(idle_cluster_case(ClusterSpec(members=members, versions=V1_13_OVS_3_1), "node-loss", SECOND))
+    run = single_run.run(idle_cluster_case(ClusterSpec(members=members, versions=V1_17_6), "node-loss", SECOND))
     assert run.ends_without_quorum is ends_without_quorum
 
 

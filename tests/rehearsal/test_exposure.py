@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.forecast import Standing
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
 
 def build_case(verb: str, members: int) -> Case:
-    spec = ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=members, spares=1, versions=V1_17_6)
     *_, last, spare = spec.node_names()
     nodes = {"remove": (last,), "add": (spare,), "replace": (last, spare)}[verb]
     return Case(PlanRequest("guarded", verb, *nodes, fewest_restarts=True), spec)

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -36,7 +36,7 @@ def test_every_lasting_fault_can_be_ended(kind: FaultKind) -> None:
     end = FAULT_PROPERTIES[kind].ended_by
     assert end is not None
     nodes = NODES if kind is FaultKind.BRIDGE else NODES[:1]
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=0, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=0, versions=V1_17_6))) as lab:
         for fault in (Fault(kind, nodes), Fault(end, () if end is FaultKind.HEAL else nodes)):
             assert lab.inject(fault), "the fault must have an effect"
             lab.sleep(1.0)
@@ -46,7 +46,7 @@ def test_every_lasting_fault_can_be_ended(kind: FaultKind) -> None:
 def test_simulator_supports_every_fault_kind(kind: FaultKind) -> None:
     """A kind that ends another fault has no effect on a healthy cluster."""
     ends = {FAULT_PROPERTIES[other].ended_by for other in LASTING_FAULTS}
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=0, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=0, versions=V1_17_6))) as lab:
         if kind is FaultKind.STALE_DISK:
             lab.inject(Fault(FaultKind.KEEP_COPY, NODES[:1]))
             lab.client().start()

@@ -5,7 +5,7 @@ from itertools import combinations, islice
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, Position
@@ -15,7 +15,7 @@ from harness.rehearsal.search.single_faults import InjectionPoint, single_faults
 from harness.rehearsal.statistics import fault_step_combinations
 from harness.tape import ScheduleSource
 
-CASE = Case(PlanRequest("guarded", "remove", "c"), ClusterSpec(versions=V1_13_OVS_3_1))
+CASE = Case(PlanRequest("guarded", "remove", "c"), ClusterSpec(versions=V1_17_6))
 INJECTION_POINTS = [
     InjectionPoint(step, "", Position.BEFORE, tuple((node, ()) for node in "abc"[: 2 + step % 2])) for step in range(6)
 ]

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -17,7 +17,7 @@ NODE = "kube-ovn-control-plane2"
 
 
 def rehearse_repair(fault: str) -> RunSummary:
-    spec = ClusterSpec(spares=1, begin=(("nb-damaged", NODE),), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(spares=1, begin=(("nb-damaged", NODE),), versions=V1_17_6)
     return single_run.run(Case(PlanRequest("guarded", "repair", NODE), spec, (PlannedFault.parse(fault),)))
 
 
@@ -36,9 +36,7 @@ def test_external_rollout_pause_does_not_excuse_other_violation(paused: RunSumma
 
 
 def test_external_rollout_pause_does_not_excuse_procedure_that_controls_rollout(paused: RunSummary) -> None:
-    removal = replace(
-        paused.case, request=PlanRequest("guarded", "remove", NODE), spec=ClusterSpec(versions=V1_13_OVS_3_1)
-    )
+    removal = replace(paused.case, request=PlanRequest("guarded", "remove", NODE), spec=ClusterSpec(versions=V1_17_6))
     assert Controls().attribute_failure(replace(paused, case=removal)).verdict is Verdict.STUCK
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
@@ -18,7 +18,7 @@ from tests.support.paths import ROOT
 def test_forked_run_of_python_procedure_may_refuse_after_fault() -> None:
     function = PythonProcedure("examples.procedures.maintenance", "add", str(ROOT))
     request = PlanRequest(str(function), "add", "kube-ovn-control-plane4", function=function)
-    base = Case(request, ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
+    base = Case(request, ClusterSpec(members=3, spares=1, versions=V1_17_6))
     faults = ("16:after:auto-kick", "18:before:auto-kick", "19:before:auto-kick")
     cases = [replace(base, planned_faults=(PlannedFault.parse(fault),)) for fault in faults]
     forked: forked_runs.ResultsByCase = {}

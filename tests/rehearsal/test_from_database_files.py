@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 @pytest.fixture
 def copied_files(tmp_path: Path) -> list[Path]:
     """Copy the database files of three running servers while a client is writing."""
-    with closing(OvsdbExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(OvsdbExecutor(ClusterSpec(members=3, versions=V1_17_6))) as lab:
         leader = lab.view().leader(Database.SB)
         assert leader is not None
         lab.move_leadership(Database.SB, leader[0])  # Make the log span more than one term.

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries
 from harness import executors
@@ -21,7 +21,7 @@ ADDRESS = "172.18.0.4"
 
 
 def open_lab_with_fault(fault, node=SECOND):
-    spec = ClusterSpec(begin=((fault, node),), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(begin=((fault, node),), versions=V1_17_6)
     lab = executors.create("sim", spec)
     inject_initial_faults(lab, spec)
     return lab
@@ -72,7 +72,7 @@ def test_deleted_node_remains_member():
         assert all(ADDRESS in health.member_hosts(view, database) for database in DATABASES)
 
 
-@pytest.mark.parametrize("node", ClusterSpec(versions=V1_13_OVS_3_1).node_names())
+@pytest.mark.parametrize("node", ClusterSpec(versions=V1_17_6).node_names())
 def test_retried_write_leaves_healthy_cluster_with_both_inserts_in_one_file(node):
     with closing(open_lab_with_fault("retried-write", node)) as lab:
         assert not health.all_problems(lab.view())
@@ -89,7 +89,7 @@ def test_retried_write_is_rejected_unless_cluster_is_healthy_and_can_elect_leade
 
 @pytest.mark.parametrize(("procedure", "code"), [("documented", ExitCode.FAILED), ("guarded", ExitCode.OK)])
 def test_rehearse_reports_lost_rows_only_for_documented_recovery(procedure, code):
-    survivor, *others = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
+    survivor, *others = ClusterSpec(versions=V1_17_6).node_names()
     faults = [f"retried-write@{survivor}", *(f"wipe@{node}" for node in others)]
     options = [word for fault in faults for word in ("--initial-fault", fault)]
     result = ovnswap("rehearse", "recover", "--procedure", procedure, "--no-faults", "--pace", "15", *options)

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_raft import elections
 from fake_raft.state import State
 from harness.cluster import DATABASES
@@ -25,7 +25,7 @@ from harness.rehearsal.verdict import CONVERGENCE_TIMEOUT
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 CASE = Case(
     PlanRequest("guarded", "remove", OLD_NODE),
-    ClusterSpec(members=3, versions=V1_13_OVS_3_1),
+    ClusterSpec(members=3, versions=V1_17_6),
     (PlannedFault.parse(f"2:before:crash@{FIRST}"),),
 )
 TIMERS_RANDOMIZED = "no leader was elected, so timers and delays are now randomized"

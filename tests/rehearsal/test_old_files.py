@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -37,6 +37,6 @@ def test_removal_has_no_cluster_with_old_files() -> None:
 
 
 def test_old_files_on_member_are_rejected() -> None:
-    spec = ClusterSpec(begin=(("old-files", "kube-ovn-control-plane2"),), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(begin=(("old-files", "kube-ovn-control-plane2"),), versions=V1_17_6)
     with pytest.raises(BadInput):
         open_lab(Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), spec))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -16,7 +16,7 @@ REPLACE = PlanRequest("guarded", "replace", OLD, SPARE)
 
 def run(request: PlanRequest, step: int, down: tuple[str, ...] = ()) -> single_run.RunSummary:
     fault = PlannedFault.parse(f"{step}:before:old-node-gone")
-    return single_run.run(Case(request, ClusterSpec(spares=1, down=down, versions=V1_13_OVS_3_1), (fault,)))
+    return single_run.run(Case(request, ClusterSpec(spares=1, down=down, versions=V1_17_6), (fault,)))
 
 
 def test_fault_is_not_selected_by_default() -> None:

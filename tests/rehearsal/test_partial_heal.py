@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
@@ -29,14 +29,14 @@ from tests.support.messages import mentions
 FIRST, SECOND, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 SPARE = "kube-ovn-control-plane4"
 PARTITIONED = step_lookup.with_fault(
-    Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1, versions=V1_13_OVS_3_1), core=True),
+    Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1, versions=V1_17_6), core=True),
     f"roll pod 1:before:partition@{SECOND}",
 )
 LEFT_BROKEN = replace(PARTITIONED, edits=(Edit(partial_heal.BROKEN_NODES_CHOICE, 1, 1),))
 
 
 def view(members: int = 3) -> ClusterView:
-    with closing(executors.create("sim", ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=members, spares=1, versions=V1_17_6))) as lab:
         return lab.view()
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bench import hunt
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
@@ -17,7 +17,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.tape import ScheduleSource
 
 FIRST, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane3"
-SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, versions=V1_17_6)
 REMOVE = Case(PlanRequest("guarded", "remove", THIRD), SPEC, seed=1)
 DOCUMENTED = Case(PlanRequest("documented", "remove", THIRD), SPEC, seed=1)
 
@@ -76,7 +76,7 @@ def test_shrink_removes_everything_irrelevant_to_failure() -> None:
     failed = single_run.run(
         replace(
             REMOVE,
-            spec=ClusterSpec(members=4, spares=1, versions=V1_13_OVS_3_1),
+            spec=ClusterSpec(members=4, spares=1, versions=V1_17_6),
             planned_faults=planned_faults,
             seed=11,
         )
@@ -116,7 +116,7 @@ def test_minimize_keeps_only_required_items() -> None:
 @pytest.mark.slow
 def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
     """The leader is partitioned. A second node is partitioned before the new leader's first entry reaches it."""
-    base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1))
+    base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_17_6))
     planned_faults = (
         PlannedFault.parse(f"2:before:partition@{FIRST}"),
         PlannedFault.parse("2:elected:partition@kube-ovn-control-plane2"),
@@ -133,7 +133,7 @@ def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
 def test_run_does_not_count_if_fault_waits_for_election_that_never_happens() -> None:
     fault = PlannedFault.parse(f"1:elected:crash@{FIRST}")
     summary = single_run.run(
-        Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1), (fault,))
+        Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_17_6), (fault,))
     )
     assert summary.verdict is Verdict.VOID
 

@@ -4,7 +4,7 @@ from typing import cast
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor
@@ -20,7 +20,7 @@ from tests.support.step_lookup import with_fault
 
 OLD_NODE = "kube-ovn-control-plane3"
 CONCURRENT_REMOVALS = with_fault(
-    Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0),
+    Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=5, versions=V1_17_6), pace=15.0),
     "roll pod 4:during:other-operator",
 )
 """Each operator sets NODE_IPS without knowing about the other's change."""
@@ -64,7 +64,7 @@ def test_second_operator_is_done_only_when_planner_reports_nothing_to_do(error: 
 def test_run_is_stuck_if_rerun_cannot_be_planned(monkeypatch: pytest.MonkeyPatch) -> None:
     """The first attempt is interrupted, and every later attempt fails with BadInput."""
     stopped = with_fault(
-        Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1)),
+        Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_17_6)),
         "pause:before:operator-dies",
     )
     assert single_run.run(stopped).verdict is Verdict.DONE

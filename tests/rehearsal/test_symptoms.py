@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -17,7 +17,7 @@ from harness.rehearsal.control_run import idle_cluster_case, is_same_failure
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.single_run import RunSummary, Verdict
 
-SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 SECOND_ADDRESS = SPEC.addresses()[1]
 CASE = idle_cluster_case(SPEC, "wipe", SECOND)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import Plan
@@ -13,7 +13,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.single_run import RunSummary, Verdict
 
-LAB = ClusterSpec(members=5, versions=V1_13_OVS_3_1)
+LAB = ClusterSpec(members=5, versions=V1_17_6)
 FIRST = LAB.node_names()[0]
 KILL_LEADER = f"1:before:node-loss@{FIRST}"
 WAITS = "crash waits until a node has the role"

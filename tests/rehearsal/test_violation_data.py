@@ -4,7 +4,7 @@ import math
 import pickle
 from dataclasses import replace
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database
 from harness.cluster.problems import NO_LEADER, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
@@ -17,8 +17,8 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 
 CASE = Case(
-    PlanRequest("guarded", "remove", ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]),
-    ClusterSpec(versions=V1_13_OVS_3_1),
+    PlanRequest("guarded", "remove", ClusterSpec(versions=V1_17_6).node_names()[0]),
+    ClusterSpec(versions=V1_17_6),
 )
 UNSAFE_KICK = Violation("P3", "there is no leader", Database.NB, 41.6, symptom=Symptom("early kick"))
 NO_SB_LEADER = HealthProblem("sb has no leader", NO_LEADER, Database.SB)

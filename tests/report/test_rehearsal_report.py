@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import campaign, single_run
@@ -32,13 +32,13 @@ def test_rehearse_prints_run_count_but_no_duration_before_first_run(monkeypatch:
 
 
 def test_replay_command_keeps_file_name_with_spaces() -> None:
-    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1, versions=V1_17_6))
     assert shlex.split(replay_command(case, campaign.ReplayArguments("my plan.md")))[2] == "my plan.md"
 
 
 @pytest.mark.slow
 def test_replay_command_repeats_run_with_ovs_batch_size() -> None:
-    case = Case(PlanRequest("guarded", "remove", OLD_NODE, at_once=3), ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE, at_once=3), ClusterSpec(spares=1, versions=V1_17_6))
     command = shlex.split(replay_command(case, campaign.ReplayArguments(f"remove {OLD_NODE}")))
     replayed = json.loads(ovnswap(*command[1:], "-o", "json").stdout)
     assert replayed["digest"] == single_run.run(case).digest

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.runs.events import Event, EventKind
@@ -145,7 +145,7 @@ def test_event_log_names_node_for_every_stop_reason(reason: StopReason) -> None:
 def build_case(*faults: str, members: int = 3) -> Case:
     return replace(
         CASE,
-        spec=ClusterSpec(members=members, versions=V1_13_OVS_3_1),
+        spec=ClusterSpec(members=members, versions=V1_17_6),
         planned_faults=tuple(map(PlannedFault.parse, faults)),
     )
 

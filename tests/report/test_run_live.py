@@ -7,7 +7,7 @@ import pytest
 from rich.console import Console
 from rich.live import Live
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
@@ -41,7 +41,7 @@ def test_message_is_printed_above_live_display(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_live_display_shows_step_remaining_time_and_next_safe_point() -> None:
-    lab = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
+    lab = executors.create("sim", ClusterSpec(versions=V1_17_6))
     view = lab.view()
     plan = build_plan(PlanRequest("guarded", "remove", OLD_NODE), view, lab.files)
     control = RunControl(plan, StopConditions(), lambda _line: None)

@@ -12,7 +12,7 @@ from types import ModuleType
 import pytest
 
 import harness
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.procedures import steps
 from tests.support import api_reference
 from tests.support.paths import DATA_DIR, ROOT
@@ -132,7 +132,7 @@ def test_every_name_in_api_reference_exists(module: str) -> None:
 
 def test_every_action_and_fault_kind_in_api_reference_exists() -> None:
     names = [name for row in read_table_rows("Actions for incidents") for name in list_names(row[0])]
-    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_17_6))) as cluster:
         assert [name for name in names if not hasattr(harness.FaultKind if name.isupper() else cluster, name)] == []
 
 

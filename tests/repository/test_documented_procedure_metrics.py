@@ -17,7 +17,7 @@ from ci.judge_page import (
     serialize_stall,
     update_readme_table,
 )
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest
@@ -70,7 +70,7 @@ def test_stored_replay_command_reproduces_failure() -> None:
 
 
 def test_metrics_row_counts_only_runs_whose_fault_had_effect_and_has_replay_commands() -> None:
-    case = Case(PlanRequest("documented", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
+    case = Case(PlanRequest("documented", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_17_6))
     baseline = single_run.run(case, tell=True)
     tally = RehearsalTally()
     for step in (1, 99):  # The plan has no step 99, so that fault has no effect.
@@ -84,7 +84,7 @@ def test_metrics_row_counts_only_runs_whose_fault_had_effect_and_has_replay_comm
 
 @pytest.mark.slow
 def test_metrics_row_counts_quorum_loss_of_surviving_run() -> None:
-    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_17_6))
     points = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE]
     summary, tally = single_run.run(single_faults(case, points, [get_fault("restart")])[0]), RehearsalTally()
     tally.add(summary)
@@ -100,9 +100,7 @@ def test_stored_results_cover_both_procedures_on_three_nodes(verb: str) -> None:
 
 def test_longest_stall_counts_only_survived_runs() -> None:
     faults = (PlannedFault.parse(f"1:before:crash@{OLD_NODE}"),)
-    case = Case(
-        PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), faults
-    )
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_17_6), faults)
     run, measurement = single_run.run(case), ProcedureMeasurement(case, [], [])
     for verdict in (Verdict.VOID, Verdict.LAID, Verdict.STUCK, Verdict.UNSAFE):
         measurement.add(

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import harness
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from tests.support.paths import ROOT, TRANSCRIPTS_DIR
 
 DOCS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -34,9 +34,7 @@ def test_every_public_name_exists() -> None:
 
 def test_create_cluster_accepts_schedule_as_positional_argument() -> None:
     schedule = harness.Tape(seed=5)
-    with closing(
-        harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_13_OVS_3_1), schedule)
-    ) as cluster:
+    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_17_6), schedule)) as cluster:
         assert cluster.tape is schedule
 
 

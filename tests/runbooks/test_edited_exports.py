@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors import create
@@ -31,7 +31,7 @@ BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup)"
 @cache
 def export(form: str) -> str:
     """Render the export directly, because ``ovnswap plan`` would also simulate its commands."""
-    with closing(create("sim", ClusterSpec(spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create("sim", ClusterSpec(spares=1, versions=V1_17_6))) as lab:
         view = lab.view()
         plan = build_plan(PlanRequest("guarded", "replace", OLD, NEW), view, lab.files)
     return (render_script if form == "sh" else render_runbook)(plan, plan.forecast(view), view)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.runbooks.execution import result, script_run
@@ -19,9 +19,7 @@ UNLABEL = "kubectl label node kube-ovn-control-plane3 kube-ovn/role-"
 
 def interpret(folder: Path, text: str) -> result.ScriptRun:
     (folder / "a.sh").write_text(text, encoding="utf-8")
-    return script_run.run_script(
-        folder / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=result.INTERPRETED
-    )
+    return script_run.run_script(folder / "a.sh", ClusterSpec(versions=V1_17_6), execution_method=result.INTERPRETED)
 
 
 def lint_findings(folder: Path, text: str, name: str = "a.sh") -> list[tuple[str, int]]:
@@ -93,7 +91,5 @@ def test_exponentially_growing_variable_does_not_exhaust_memory(tmp_path):
 
 def test_file_removal_on_unknown_host_is_refused(tmp_path):
     (tmp_path / "a.md").write_text(f"```\n$ {UNLABEL}\nroot@elsewhere:~# rm -rf /etc/origin/ovn\n```\n")
-    run = script_run.run_script(
-        tmp_path / "a.md", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=result.INTERPRETED
-    )
+    run = script_run.run_script(tmp_path / "a.md", ClusterSpec(versions=V1_17_6), execution_method=result.INTERPRETED)
     assert [(entry.line, entry.changes) for entry in run.refused] == [(3, True)]

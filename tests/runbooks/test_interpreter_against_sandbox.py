@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.scripts import build_script_case
@@ -60,9 +60,7 @@ def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...
 
 
 def run_both_ways(path: Path) -> list[tuple[object, ...]]:
-    spec = build_script_case(
-        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), None, ARGUMENTS.get(path.name, ())
-    ).spec
+    spec = build_script_case(path, ClusterSpec(spares=1, versions=V1_17_6), None, ARGUMENTS.get(path.name, ())).spec
     return [run_outcome(path, spec, method) for method in (result.INTERPRETED, result.SANDBOX)]
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
 from harness.rehearsal.case import PlannedFault, Position
@@ -49,9 +49,7 @@ def test_harmful_script_always_has_lint_error(tmp_path: Path, search) -> None:
     script = search.keep("script", lambda: mutate((RUNBOOKS / name).read_text(encoding="utf-8"), search.seed))
     path = tmp_path / name
     path.write_text(script, encoding="utf-8")
-    run = script_run.run_script(
-        path, program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
-    )
+    run = script_run.run_script(path, program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_17_6)))
     data = path.read_bytes()
     clean = bool(reader.infer_clusters(data, name)) and all(
         finding.level != ERROR for finding in lint_parsable_parts(data, name)
@@ -116,7 +114,7 @@ def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monke
     text = re.sub("NODE_IPS=192.168.70.4[^;]*", CORRECT_NODE_IPS, (RUNBOOKS / mistake.name).read_text(encoding="utf-8"))
     path = tmp_path / mistake.name
     path.write_text(text, encoding="utf-8")
-    spec = program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    spec = program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_17_6))
     assert [
         finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name) if finding.level == ERROR
     ] == []

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.runbooks.lint import NOTE, lint
 from harness.runbooks.reader import read_runbook
@@ -16,7 +16,7 @@ from tests.support.releases import RELEASES
 from tests.support.views import healthy
 
 RULE = "STANDALONE-COPY"
-FIRST = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]
+FIRST = ClusterSpec(versions=V1_17_6).node_names()[0]
 FILE = "/etc/origin/ovn/ovnnb_db.db"
 STOP, START = (f"kubectl -n kube-system scale deploy/ovn-central --replicas={count}" for count in (0, 3))
 INSTALL = f"ssh {FIRST} mv /tmp/nb {FILE}"
@@ -25,7 +25,7 @@ EXPORTS = sorted(RELEASED_DIR.glob("*/plan.md"))
 
 
 def find_noted_lines(path: Path) -> list[int]:
-    result = ovnswap("lint", str(path), "-o", "json", "--kube-ovn", V1_13_OVS_3_1.kube_ovn)
+    result = ovnswap("lint", str(path), "-o", "json", "--kube-ovn", V1_17_6.kube_ovn)
     findings = [finding for finding in json.loads(result.stdout)["findings"] if finding["rule"] == RULE]
     assert {finding["level"] for finding in findings} <= {NOTE}
     return [finding["line"] for finding in findings]

@@ -8,7 +8,7 @@ from functools import cache
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
@@ -33,9 +33,7 @@ REQUESTS = {
 
 @cache
 def plan_and_view(verb: str) -> tuple[Plan, ClusterView]:
-    with closing(
-        create("sim", ClusterSpec(members=3 + verb.endswith("four"), spares=1, versions=V1_13_OVS_3_1))
-    ) as lab:
+    with closing(create("sim", ClusterSpec(members=3 + verb.endswith("four"), spares=1, versions=V1_17_6))) as lab:
         view = lab.view()
         return build_plan(REQUESTS[verb], view, lab.files), view
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
 from harness.runbooks.execution.program import PreparedProgram
@@ -23,4 +23,4 @@ from harness.runbooks.execution.program import PreparedProgram
 def test_locate_request_finds_line_of_command(tmp_path: Path, name: str, text: str, stack: tuple, line: int) -> None:
     (path := tmp_path / name).write_text(text)
     request = RecordedRequest(0.0, "", "", 1, "kubectl drain n1", stack)
-    assert PreparedProgram.from_file(path, ClusterSpec(versions=V1_13_OVS_3_1)).locate_request(request).line == line
+    assert PreparedProgram.from_file(path, ClusterSpec(versions=V1_17_6)).locate_request(request).line == line

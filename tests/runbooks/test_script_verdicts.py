@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.client_history import History
 from harness.cluster.runs.recording import Recording
@@ -41,7 +41,7 @@ def test_nonzero_exit_code_counts_as_failure_only_if_no_fault_was_injected() -> 
 @pytest.mark.parametrize("name", scripts.FAULTS)
 def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
     """Otherwise a script would be blamed for damage that the fault alone causes."""
-    cluster = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
+    cluster = executors.create("sim", ClusterSpec(versions=V1_17_6))
     prepare(cluster)
     clock = SandboxClock(cluster)
     practice = PracticeSession(cluster, clock)
@@ -60,14 +60,14 @@ def test_first_runs_skip_changes_only_in_long_script(
     monkeypatch: pytest.MonkeyPatch, fault_count: int, changes: int
 ) -> None:
     monkeypatch.setattr(scripts, "FAULTS", scripts.FAULTS[:fault_count])
-    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), changes)
+    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_17_6), changes)
     covered = {fault.step for fault in faults[:FIRST_RUNS]}
     assert covered >= {0, 1}
     assert len(covered - {0}) == min(changes, 10)
 
 
 def test_first_runs_cover_every_change_and_many_fault_types() -> None:
-    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6)
+    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_17_6), 6)
     assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(scripts.FAULTS) * 3 + (1 + 6 * 2)
     first = faults[:FIRST_RUNS]
     assert {fault.step for fault in first} == set(range(7))

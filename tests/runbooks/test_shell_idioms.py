@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.runbooks.execution.result import INTERPRETED
@@ -31,7 +31,7 @@ def test_tracer_continues_after_loop_that_it_cannot_evaluate(loop: str) -> None:
 def test_jq_reads_field_named_env(tmp_path: Path) -> None:
     query = '.spec.template.spec.containers[0].env[] | select(.name == "NODE_IPS") | .value'
     (path := tmp_path / "a.sh").write_text(f"kubectl -n kube-system get deploy ovn-central -o json | jq -r '{query}'\n")
-    spec = ClusterSpec(versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(versions=V1_17_6)
     assert run_script(path, spec, execution_method=INTERPRETED).output.strip() == ",".join(
         spec.addresses()[: spec.members]
     )
@@ -41,4 +41,4 @@ def test_jq_reads_field_named_env(tmp_path: Path) -> None:
 def test_jq_rejects_access_to_environment(tmp_path: Path, query: str) -> None:
     (path := tmp_path / "a.sh").write_text(f"echo '{{}}' | jq '{query}'\n")
     with pytest.raises(BadInput):
-        run_script(path, ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED)
+        run_script(path, ClusterSpec(versions=V1_17_6), execution_method=INTERPRETED)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.runbooks.execution.program import infer_program_cluster
@@ -17,7 +17,7 @@ LISTED = "kubectl set env deploy/ovn-central NODE_IPS=10.7.0.1,10.7.0.2,10.7.0.3
 def infer(directory, members, *lines, arguments=()):
     (path := directory / "change.sh").write_text("\n".join(["#!/bin/bash", *lines, ""]))
     return infer_program_cluster(
-        path, ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1), arguments, is_size_stated=True
+        path, ClusterSpec(members=members, spares=1, versions=V1_17_6), arguments, is_size_stated=True
     )
 
 
@@ -49,13 +49,13 @@ def test_all_named_nodes_are_members_if_stated_size_has_room(tmp_path):
 
 def test_default_lab_is_kept_if_it_has_named_node(tmp_path):
     assert infer(tmp_path, 5, REMOVE.format("kube-ovn-control-plane4")) == ClusterSpec(
-        members=5, spares=1, versions=V1_13_OVS_3_1
+        members=5, spares=1, versions=V1_17_6
     )
 
 
 @pytest.mark.parametrize("members", [3, 5])
 def test_old_node_is_member_even_if_default_lab_has_its_name_as_spare(tmp_path, members):
-    node = ClusterSpec(members=members + 1, versions=V1_13_OVS_3_1).node_names()[-1]
+    node = ClusterSpec(members=members + 1, versions=V1_17_6).node_names()[-1]
     spec = infer(tmp_path, members, REMOVE.format(node))
     assert node in spec.node_names()[:members]
 

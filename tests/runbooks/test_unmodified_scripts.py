@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
@@ -31,7 +31,7 @@ needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"
 )
 sampled = pytest.mark.sampled("scripts as they are", 3)
-SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 KUBECTL = "kubectl -n kube-system"
 LITERAL = RUNBOOKS_DIR / "literal"
 """Scripts with hard-coded node names and addresses."""
@@ -64,7 +64,7 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
     try:
         run = script_run.run_script(
             write_script(tmp_path, text),
-            ClusterSpec(members=1, versions=V1_13_OVS_3_1),
+            ClusterSpec(members=1, versions=V1_17_6),
             execution_method=execution_result.SANDBOX,
         )
         assert bystander.poll() is None

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import scenario
 from harness.cluster import DATABASES, Database
 from harness.cluster.client_history import Write
@@ -43,7 +43,7 @@ def test_missing_write_is_not_failure_if_none_was_due(history, faults_ended):
 
 def observe_until(disturb):
     """Return the outcome of a block that has enough writes, and calls ``disturb`` just before it ends."""
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab, scenario.observe(lab) as run:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab, scenario.observe(lab) as run:
         lab.sleep(20)
         disturb(lab)
         lab.sleep(1)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors, scenario
 from harness.cluster import DATABASES, Database, Report
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
@@ -26,19 +26,19 @@ from tests.support.views import healthy
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 TIMER_PHASE = 5.0
-REMOVAL = Case(PlanRequest("documented", "remove", B), ClusterSpec(versions=V1_13_OVS_3_1))
+REMOVAL = Case(PlanRequest("documented", "remove", B), ClusterSpec(versions=V1_17_6))
 
 
 @pytest.fixture(params=["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
 def lab(request):
     executors.import_backend(request.param)
-    with closing(executors.create(request.param, ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create(request.param, ClusterSpec(members=3, versions=V1_17_6))) as executor:
         yield executor
 
 
 @pytest.fixture
 def sim():
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_17_6))) as executor:
         yield executor
 
 
@@ -90,7 +90,7 @@ def test_kick_that_leaves_too_few_running_members_is_quorum_loss(lab):
 
 
 def test_quorum_is_lost_when_no_server_is_left_to_respond():
-    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as single:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_17_6))) as single:
         session = MonitoredExecutor(single, recorder=(recorder := RunRecorder()))
         session.view()
         session.delete_pods("ovn-central")
@@ -112,7 +112,7 @@ def test_later_observer_does_not_receive_earlier_outage(sim):
 @pytest.mark.slow
 @pytest.mark.parametrize("role", ["leads-both", "leads-neither"])
 def test_kick_from_two_members_is_not_quorum_loss(role):
-    with closing(executors.create("sim", ClusterSpec(members=2, versions=V1_13_OVS_3_1))) as pair:
+    with closing(executors.create("sim", ClusterSpec(members=2, versions=V1_17_6))) as pair:
         node = scenario.target(pair, role)
         observer, margin = observe(pair)
         server = pair.status(Database.NB, node).status.server_id

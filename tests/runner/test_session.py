@@ -6,7 +6,7 @@ from typing import Any, cast
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.executor import MUTATING_METHODS, Executor, LabExecutor, RowAccess
@@ -65,7 +65,7 @@ def test_session_rejects_unknown_mutation() -> None:
     def reboot(_lab: Executor, node: str) -> None:
         calls.append(node)
 
-    with closing(create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         session = MonitoredExecutor(lab)
         with pytest.raises(TypeError, match=r"'reboot'.*executor\.MUTATING_METHODS"):
             session.perform(ExecutorCall(reboot, OLD_NODE))
@@ -73,7 +73,7 @@ def test_session_rejects_unknown_mutation() -> None:
 
 
 def test_session_monitors_and_records_whole_run() -> None:
-    with closing(create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         plan = guarded.remove(lab.view(), OLD_NODE)
         recorder = RunRecorder()
         session = MonitoredExecutor(lab, plan=plan, recorder=recorder)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, StepFailed, create_cluster, procedures, run
 from harness.cluster import CENTRAL
 from harness.procedures.steps import RollNextPod
@@ -14,7 +14,7 @@ OLD, NEW = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 
 
 def test_late_rollout_pause_stops_run_and_new_plan_finishes_it() -> None:
-    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_17_6))) as lab:
         plan = procedures.guarded.replace(lab.view(), OLD, NEW, procedures.guarded.PlanOptions(fewest_restarts=True))
         joined = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, RollNextPod))
         run(lab, replace(plan, steps=plan.steps[:joined]))

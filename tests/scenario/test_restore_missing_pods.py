@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster, scenario
 from harness.cluster import CENTRAL
 from harness.scenario import session
@@ -14,7 +14,7 @@ from tests.support.views import C
 @pytest.fixture
 def cluster():
     """Return a cluster in which C has lost its label, but not yet its pod."""
-    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         lab.label_node(C, lab.view().label[0], None)
         yield lab
 

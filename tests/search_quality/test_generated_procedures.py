@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import Database
@@ -67,7 +67,7 @@ def test_single_run_fails_like_gate_if_function_is_refused_without_fault():
 
 
 def test_oracle_measures_outage_and_finds_wiped_rows():
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         oracle, client = FileOracle(lab), lab.client()
         client.start()
         lab.sleep(10.0)

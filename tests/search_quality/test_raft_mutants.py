@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from bench import hunt
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -25,7 +25,7 @@ from tests.support.simulation import compute_run_digests
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 OLD_NODE = "kube-ovn-control-plane3"
-REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1))
+REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_17_6))
 DEFAULT_FAULT_TYPES = ("crash", "restart", "partition", "pause")
 """The fault types to inject. The list is short, because a mutant may hold endless elections, which makes runs slow."""
 RUNS = 200

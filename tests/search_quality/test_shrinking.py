@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 CASE = Case(
     PlanRequest("guarded", "remove", OLD_NODE),
-    ClusterSpec(members=3, spares=2, versions=V1_13_OVS_3_1),
+    ClusterSpec(members=3, spares=2, versions=V1_17_6),
     seed=3,
     depth=2,
 )

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -59,7 +59,7 @@ def sample(cases: Sequence[Case]) -> list[Case]:
     ids=["remove", "remove-first", "add", "replace"],
 )
 def test_guarded_procedure_survives_any_single_fault(ovn_backend: str, plan_request: PlanRequest) -> None:
-    case = Case(plan_request, ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=7)
+    case = Case(plan_request, ClusterSpec(members=3, spares=1, versions=V1_17_6), seed=7)
     all_faults = tuple(catalogue.FAULTS.values())
     cases = single_faults.pseudorandom_order(
         list(single_faults.single_faults(case, single_faults.find_injection_points(case), all_faults))

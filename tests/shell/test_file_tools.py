@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.runbooks.execution.result import INTERPRETED
 from harness.runbooks.execution.script_run import run_script
@@ -30,8 +30,6 @@ from harness.runbooks.execution.script_run import run_script
 def test_file_tool_behaves_like_coreutils(tmp_path: Path, command: str, expected: str) -> None:
     (tmp_path / "files.sh").write_text(f"cd /tmp; mkdir d; touch d/a d/b\n{command}\n", encoding="utf-8")
     assert (
-        run_script(
-            tmp_path / "files.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED
-        ).output.split()
+        run_script(tmp_path / "files.sh", ClusterSpec(versions=V1_17_6), execution_method=INTERPRETED).output.split()
         == expected.split()
     )

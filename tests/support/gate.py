@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import closing
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.export.markdown import render_runbook
@@ -47,7 +47,7 @@ def upstream(name: str = "change.md") -> Subject:
 
 def exported(members: int = 3) -> bytes:
     """Return the runbook that ``ovnswap plan remove -o md`` exports."""
-    with closing(create("sim", ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create("sim", ClusterSpec(members=members, spares=1, versions=V1_17_6))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
         return render_runbook(plan, plan.forecast(view), view).encode()

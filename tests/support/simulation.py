@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind
@@ -40,7 +40,7 @@ class Lab(SimulatedExecutor):
         self.out_of_reach: list[tuple[float, Database]] = []
         self.after: Callable[[tuple[object, ...]], None] = lambda mutation: None
         nodes = tuple((name, f"{prefix}{number}") for number, name in enumerate(names_of(members + spares), start=3))
-        super().__init__(ClusterSpec(members, spares, replace(V1_13_OVS_3_1, kubernetes=(1, minor)), nodes=nodes))
+        super().__init__(ClusterSpec(members, spares, replace(V1_17_6, kubernetes=(1, minor)), nodes=nodes))
         self.stalled.clear()
         for name in CHANGES:
             setattr(self, name, partial(self._change, name, getattr(self, name)))

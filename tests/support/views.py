@@ -7,7 +7,7 @@ executor in ``stub_executor`` modifies the same description.
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import (
     DATABASES,
     ClusterView,
@@ -140,7 +140,7 @@ class Cluster:
     pods: list[Pod]
     workloads: dict[str, Workload]
     raft: dict[Database, Raft]
-    versions: Versions = V1_13_OVS_3_1
+    versions: Versions = V1_17_6
     at: float = 1000.0
     overrides: dict[tuple[Database, str], Callable[[MemberStatus], MemberStatus]] = field(default_factory=dict)
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors.ovsdb import database_files, jsonrpc, processes, run_directories
 from harness.executors.ovsdb.clock import Workers
@@ -260,7 +260,7 @@ def test_sweep_removes_directory_and_processes_of_exited_run(base: Path) -> None
 def test_sandbox_lab_removes_directory_left_by_killed_script(base: Path) -> None:
     left = base / exited_run_name()
     left.mkdir()
-    with open_sandbox_lab(ClusterSpec(versions=V1_13_OVS_3_1), None) as lab:
+    with open_sandbox_lab(ClusterSpec(versions=V1_17_6), None) as lab:
         assert not left.exists()
         assert lab.folder.parent == base
         assert run_directories.remove_abandoned_directories() == (), "the directory in use should be kept"

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_raft.disk import CommitRecord, EntryRecord
 from fake_raft.file_data import Json
 from fake_raft.messages import Entry
@@ -19,13 +19,13 @@ from harness.shell.filesystem import MachineTree, is_loaded_completely, parse_st
 from tests.support.fake_raft.logs import CLUSTER_ID, GAP, OVERWRITTEN, RETRIED, build_disk
 
 NB = Database.NB
-NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]
+NODE = ClusterSpec(versions=V1_17_6).node_names()[0]
 MISSING_ROW_DELETION = Json(json.dumps([None, {"Address_Set": {"1": None}}]))
 
 
 @pytest.fixture
 def lab() -> Iterator[SimulatedExecutor]:
-    with closing(SimulatedExecutor(ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as executor:
+    with closing(SimulatedExecutor(ClusterSpec(members=1, versions=V1_17_6))) as executor:
         yield executor
 
 

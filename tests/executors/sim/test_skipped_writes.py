@@ -2,7 +2,7 @@
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, Database
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind
@@ -16,7 +16,7 @@ FIRST = "kube-ovn-control-plane"
 
 def run_client(*faults: FaultKind, skips_idle_writes: bool, seed: int | None = None) -> History:
     """Return the client's history for 20 fault-free seconds, then 60 seconds with ``faults`` on the leader."""
-    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1), Tape(seed=seed))
+    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_17_6), Tape(seed=seed))
     executor.client().start(skips_idle_writes=skips_idle_writes)
     executor.sleep(20.0)
     for kind in faults:
@@ -58,7 +58,7 @@ def test_client_skips_no_writes_if_simulator_timing_is_random() -> None:
 @pytest.mark.parametrize("kind", [FaultKind.DELAY, FaultKind.SLOW_DISK])
 def test_write_skipping_reports_no_false_stall_after_slow_writes_end(kind: FaultKind) -> None:
     """The latency measured during the fault must not be applied to the writes that are skipped afterwards."""
-    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))
+    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_17_6))
     executor.client().start(skips_idle_writes=True)
     executor.sleep(20.0)
     executor.inject(Fault(kind, executor.spec.node_names()[:3]))

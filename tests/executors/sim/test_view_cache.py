@@ -4,7 +4,7 @@ from dataclasses import fields
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.searches.state import SearchCase
 from fake_raft import status
 from harness.cluster import DATABASES, ClusterView, MemberStatus, PeerConnection, PendingServer, ServerEntry
@@ -41,7 +41,7 @@ def test_model_status_fields_match_view_fields_in_order() -> None:
 @pytest.mark.search("view-cache", sample=6, new=6)
 def test_cached_view_is_current_after_random_faults(search: SearchCase) -> None:
     """Every difference fails the test, because a stale view can falsify any verdict of the simulator."""
-    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1), Tape(seed=search.seed))
+    executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_17_6), Tape(seed=search.seed))
     rng = search.rng
     names = executor.spec.node_names()
     for step in range(60):
@@ -70,7 +70,7 @@ def test_cached_view_is_current_at_every_poll_of_replace_procedure() -> None:
             assert view == uncached_view(self)
             return view
 
-    executor = Suspicious(ClusterSpec(members=3, spares=True, versions=V1_13_OVS_3_1))
+    executor = Suspicious(ClusterSpec(members=3, spares=True, versions=V1_17_6))
     view = executor.view()
     plan = guarded.replace(view, view.labelled()[-1].name, view.nodes[-1].name)
     Runner(executor, plan).run()

@@ -13,7 +13,7 @@ from itertools import cycle, islice
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster, run
 from harness.cluster import Database
 from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES
@@ -127,7 +127,7 @@ def _request(path, **options):
 
 @pytest.fixture
 def network():
-    with closing(create_cluster("ovsdb", ClusterSpec(members=3, time_scale=0.2, versions=V1_13_OVS_3_1))) as lab:
+    with closing(create_cluster("ovsdb", ClusterSpec(members=3, time_scale=0.2, versions=V1_17_6))) as lab:
         yield Network(lab)
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
@@ -32,7 +32,7 @@ SPEC = ClusterSpec(
     namespace="ovn",
     label=("acme/ovn", "yes"),
     directory="/srv/ovn",
-    versions=V1_13_OVS_3_1,
+    versions=V1_17_6,
 )
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.evidence import FailureCause
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -24,7 +24,7 @@ ovsdb-tool: syntax error: /etc/ovn/ovnsb_db.db: parse error at offset 512 in hea
 
 @pytest.mark.parametrize("options", [(), ("--redact",)], ids=["plain", "redacted"])
 def test_script_collects_logs_of_crashed_pods(options: tuple[str, ...], tmp_path: Path) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, versions=V1_17_6))) as lab:
         kubectl = create_fake_kubectl(lab, tmp_path)
     for item in kubectl.objects:
         if item["kind"] == "Pod" and item["metadata"]["labels"]["app"] == "ovn-central":

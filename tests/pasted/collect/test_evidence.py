@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.certificates import BUNDLES, install_certificates
@@ -21,7 +21,7 @@ both_forms = pytest.mark.parametrize("options", [(), ("--redact",)], ids=["plain
 
 @pytest.fixture
 def kubectl(tmp_path: Path) -> FakeKubectl:
-    with closing(SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, versions=V1_17_6))) as lab:
         return create_fake_kubectl(lab, tmp_path)
 
 

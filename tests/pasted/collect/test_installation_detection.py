@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
 from harness.executors.sim.executor import SimulatedExecutor
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 
 NODES = tuple((f"host-{name}", f"10.9.0.{number}") for number, name in enumerate("abcd", 11))
 A, B, C, D = (name for name, _ in NODES)
-SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"), versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"), versions=V1_17_6)
 Objects = list[dict[str, Any]]
 dump_yaml = partial(yaml.dump, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper))
 

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_recovery_reports_that_deployment_is_scaled_to_zero(tmp_path):
-    with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:
+    with closing(Lab(ClusterSpec(versions=V1_17_6), Tape(seed=1))) as lab:
         lab.scale(CENTRAL, 0)
         lab.sleep(90)
         (path := tmp_path / "cluster.txt").write_text(create_fake_kubectl(lab, tmp_path).collect().stdout)

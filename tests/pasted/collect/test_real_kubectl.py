@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.api_server import Socket, api_server, kubeconfig
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
 def test_real_kubectl_produces_same_file_as_fake(tmp_path: Path) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab:
         stub = create_fake_kubectl(lab, tmp_path)
     file = stub.collect().stdout
 

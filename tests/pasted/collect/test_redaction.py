@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.pasted.collect import script
@@ -34,7 +34,7 @@ SPEC = ClusterSpec(
     namespace="acme-net",
     label=("acme.example/ovn", "acme-yes"),
     directory="/srv/acme/ovn",
-    versions=V1_13_OVS_3_1,
+    versions=V1_17_6,
 )
 AWKS = [name for name in ("mawk", "gawk", "original-awk", "busybox") if shutil.which(name)]
 ERRORS = """$ kubectl -n acme-net exec ovn-central-1 -c ovn-central -- sh

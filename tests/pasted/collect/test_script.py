@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.file_checks import COMPARE_CLUSTER_IDS
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -27,7 +27,7 @@ SHELLS = [name for name in ("dash", "busybox", "bash") if shutil.which(name)]
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[SimulatedExecutor]:
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as executor:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_17_6))) as executor:
         yield executor
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.workload_fields import WorkloadSettings
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_cluster_file_contains_rollout_settings_of_ovn_central(tmp_path: Path) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         text = create_fake_kubectl(lab, tmp_path).collect().stdout
     settings = read_cluster([Text("cluster.txt", text)]).view.workload(CENTRAL).settings
     assert isinstance(settings, WorkloadSettings)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database, sizes
 from harness.cluster.northd import parse_probe_interval
@@ -31,7 +31,7 @@ NB, SB = Database.NB, Database.SB
 @pytest.fixture(scope="module")
 def collected(tmp_path_factory) -> dict[str, str]:
     """A cluster file and its redacted form. The nth pod has n MiB of nb, 10n MiB of sb, and a limit of n GiB."""
-    with closing(SimulatedExecutor(ClusterSpec(election_timer_ms=4000, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(election_timer_ms=4000, versions=V1_17_6))) as lab:
         kubectl = create_fake_kubectl(lab, tmp_path_factory.mktemp("sizes"))
         view = lab.view()
     pods = {item["metadata"]["name"]: item for item in kubectl.objects if item["kind"] == "Pod"}
@@ -100,7 +100,7 @@ def test_kube_backend_reads_sizes_periodically_within_status_query(tmp_path, mon
     from harness.executors.kube.executor import FILE_SIZE_INTERVAL
     from tests.support.operations.backend_adapter import connect_kube_executor
 
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         executor = connect_kube_executor(lab, tmp_path, monkeypatch)
         before = executor.view().file_bytes(NB)
         client = lab.client()
@@ -121,7 +121,7 @@ def test_kube_backend_reads_northd_probe_only_of_large_cluster(tmp_path, monkeyp
     from tests.support.operations.backend_adapter import connect_kube_executor
 
     monkeypatch.setattr(sizes, "MIN_MODELED_MIB", min_modeled_mib)
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         executor = connect_kube_executor(lab, tmp_path, monkeypatch)
         assert [executor.view().northd_probe_ms for _ in range(2)] == [expected, expected]
 
@@ -137,7 +137,7 @@ def test_northd_probe_advice_removes_warning_on_real_servers(tmp_path):
         reports = tuple(replace(report, file_bytes=200 * MIB) for report in view.reports)
         return detect_short_northd_probe.detect(replace(view, reports=reports))
 
-    with start_lab(tmp_path, ClusterSpec(members=1, versions=V1_13_OVS_3_1), speed=2.0, backend="ovsdb") as lab:
+    with start_lab(tmp_path, ClusterSpec(members=1, versions=V1_17_6), speed=2.0, backend="ovsdb") as lab:
         (warning,) = find_warnings()
         assert [lab.type(command).returncode for command in warning.commands] == [0]
         assert find_warnings() == []
@@ -145,7 +145,7 @@ def test_northd_probe_advice_removes_warning_on_real_servers(tmp_path):
 
 @pytest.mark.usefixtures("real_ovsdb")
 def test_ovsdb_backend_reports_size_of_real_file():
-    with closing(executors.create("ovsdb", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=1, versions=V1_17_6))) as lab:
         (machine,) = (machine for machine in lab.machines if machine.name == "kube-ovn-control-plane")
         for database in DATABASES:
             before = len(machine.database_path(database).read_bytes())

@@ -10,7 +10,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, Refused
@@ -31,7 +31,7 @@ END = "# end of ovnswap cluster file\n"
 
 @pytest.fixture(scope="module")
 def kubectl(tmp_path_factory):
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab:
         return create_fake_kubectl(lab, tmp_path_factory.mktemp("cluster"))
 
 
@@ -180,7 +180,7 @@ def test_file_of_earlier_release_is_refused_if_queries_are_missing(full):
 
 def test_truncated_file_of_outage_gives_diagnosis_and_recovery_plan(tmp_path, run):
     lost = [f"{MEMBER}2", f"{MEMBER}3"]
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         lab.inject(Fault(FaultKind.NODE_DOWN, tuple(lost)))
         lab.sleep(20)
         cut = create_fake_kubectl(lab, tmp_path).collect().stdout.removesuffix(END)

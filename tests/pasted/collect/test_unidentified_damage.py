@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
@@ -23,7 +23,7 @@ COLLECT = "ovnswap collect | sh >new-cluster.txt"
 def test_new_cluster_file_resolves_unidentified_damage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_still_damaged: bool
 ) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_17_6))) as lab:
         kubectl, view = create_fake_kubectl(lab, tmp_path), lab.view()
     monkeypatch.chdir(tmp_path)
     pods = {pod.node: pod.name for pod in view.pods_of("ovn-central")}

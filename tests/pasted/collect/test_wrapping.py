@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
@@ -30,7 +30,7 @@ REFUSED = ("damaged", "old", "truncated", "truncated, no end marker", "denied")
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab:
         healthy = create_fake_kubectl(lab, tmp_path_factory.mktemp("healthy")).collect().stdout
     check = re.findall(r".* check-cluster .*sb_db.db\n", healthy)[1]
     error = "ovsdb-tool: syntax error: /etc/ovn/ovnsb_db.db: parse error at offset 912 in header line"

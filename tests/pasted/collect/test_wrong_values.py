@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.searches.state import SearchCase
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
@@ -22,7 +22,7 @@ from tests.support.collect.fake_kubectl import create_fake_kubectl
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 NODES = SPEC.node_names()
 WRONG_LISTS = ("db-a,db-b,db-c", "172.18.0.3,172.18.0.3", "10.9.0.0/24", "fd00::7", "a b;$(id)", "")
 WRONG_ADDRESSES = ("100.64.0.9", "172.18.0.3", "172.18.0.6", "fd00::7")

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, DATABASES, Versions
+from ci.pinned import V1_17_6
+from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from tests.support.truth.console import run_on_node
@@ -16,7 +17,7 @@ from tests.support.truth.faults import left_files
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
+SPEC = ClusterSpec(3, RESERVE_MACHINES, V1_17_6)
 FIRST, SECOND, FORMER = SPEC.node_names()[:3]
 YES = ("--yes", "--no-write-probe")
 

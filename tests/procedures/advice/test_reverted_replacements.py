@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
 from tests.support.installer_rerun import assert_original_cluster, create_simulated_site, read_rows, rerun_installer
@@ -12,7 +12,7 @@ from tests.support.known_failures import KnownFailure, stored_cases
 
 pytestmark = pytest.mark.slow
 
-A, B, C, D, E = ClusterSpec(members=5, versions=V1_13_OVS_3_1).node_names()
+A, B, C, D, E = ClusterSpec(members=5, versions=V1_17_6).node_names()
 
 
 @pytest.mark.parametrize("failure", stored_cases("reverted-replacements"))

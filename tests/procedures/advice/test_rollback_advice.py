@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.problems import STALE_MEMBER, UNRESPONSIVE
@@ -24,10 +24,10 @@ from tests.support.step_lookup import with_fault
 SECOND, OLD_NODE = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 REMOVE = PlanRequest("guarded", "remove", OLD_NODE)
 DISK_LOSS_CASE = with_fault(
-    Case(REMOVE, ClusterSpec(members=3, versions=V1_13_OVS_3_1), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
+    Case(REMOVE, ClusterSpec(members=3, versions=V1_17_6), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
 )
 TWO_OPERATORS_CASE = with_fault(
-    Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0),
+    Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=V1_17_6), pace=15.0),
     "to be deleted last:before:other-operator",
 )
 

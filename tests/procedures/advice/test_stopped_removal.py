@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, DATABASES, Versions, health
+from ci.pinned import V1_17_6
+from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -14,7 +15,7 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
+SPEC = ClusterSpec(3, RESERVE_MACHINES, V1_17_6)
 OLD, _, OTHER = SPEC.node_names()[:3]
 FIRST_ROLL_STEP = 8
 REMOVE = ("apply", "remove", OLD, "--yes", "--no-write-probe")

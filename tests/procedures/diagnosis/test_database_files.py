@@ -3,7 +3,7 @@
 import re
 from dataclasses import replace
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, DatabaseCopy, Fact, NodeFiles
 from harness.cluster.spec import ClusterSpec
@@ -19,7 +19,7 @@ A, B, C = names_of(3)
 
 
 def test_losing_two_of_three_disks_is_quorum_loss_although_all_servers_respond() -> None:
-    spec = ClusterSpec(members=3, begin=(("wipe", B), ("wipe", C)), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, begin=(("wipe", B), ("wipe", C)), versions=V1_17_6)
     lab = executors.create("sim", spec, tape=Tape(seed=1))
     inject_initial_faults(lab, spec)
     view = lab.view()
@@ -50,7 +50,7 @@ def test_files_with_current_cluster_id_indicate_kicked_server() -> None:
 
 
 def test_last_copy_is_protected_if_wiped_node_leads_new_cluster() -> None:
-    spec = ClusterSpec(members=3, begin=(("node-loss", B), ("wipe", A)), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, begin=(("node-loss", B), ("wipe", A)), versions=V1_17_6)
     lab = executors.create("sim", spec, tape=Tape(seed=1))
     inject_initial_faults(lab, spec)
     view = lab.view()

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster, diagnose
 from harness.cluster import Database, PendingServer, Report
 from harness.cluster.preflight import OutputRequest
@@ -20,7 +20,7 @@ NB = Database.NB
 def test_pending_addition_requests_status_of_joining_server_only_if_input_lacks_it(
     from_input: bool, was_queried: bool, is_requested: bool
 ) -> None:
-    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_17_6))) as cluster:
         view = cluster.view()
     name, leader = view.leader(NB)
     joining = next(node for node in view.nodes if node.name != name)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import BadInput, ClusterSpec, NothingToDo, create_cluster, diagnose
 from harness.cluster import Database, DatabaseCopy, NodeFiles
 from harness.cluster.file_states import FileProblem, FileState
@@ -17,7 +17,7 @@ NB = Database.NB
 
 
 def view_and_spare(members: int):
-    with closing(create_cluster("sim", ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=members, spares=1, versions=V1_17_6))) as cluster:
         view = cluster.view()
     return view, view.nodes[-1]
 

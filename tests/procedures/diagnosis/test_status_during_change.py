@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
@@ -17,7 +17,7 @@ from harness.runner import Runner
 @pytest.mark.slow
 @pytest.mark.parametrize("verb", ["replace", "add", "remove"])
 def test_status_reports_manual_run_as_incomplete_change(verb: str) -> None:
-    spec = ClusterSpec(members=4 if verb == "remove" else 3, spares=1, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=4 if verb == "remove" else 3, spares=1, versions=V1_17_6)
     _, old, *_, new = spec.node_names()
     request = PlanRequest("guarded", verb, new if verb == "add" else old, new if verb == "replace" else "")
     headlines, changes = [], []

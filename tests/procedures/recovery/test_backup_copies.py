@@ -5,7 +5,8 @@ import re
 
 import pytest
 
-from harness.cluster import Database, Versions
+from ci.pinned import V1_17_6
+from harness.cluster import Database
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
@@ -14,7 +15,7 @@ from tests.support.truth.faults import FAULT_INJECTORS, inject
 pytestmark = pytest.mark.slow
 
 NB, YES = Database.NB, ("--yes", "--no-write-probe")
-SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
+SPEC = ClusterSpec(3, RESERVE_MACHINES, V1_17_6)
 A, B, C = NODES = SPEC.node_names()[:3]
 
 

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec
@@ -18,7 +18,7 @@ from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import run
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
-_, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
+_, SECOND, THIRD = ClusterSpec(versions=V1_17_6).node_names()
 
 
 def count_snapshot_members(lab, database: Database) -> list[int]:
@@ -51,13 +51,13 @@ def run_and_check(lab, plan, bootstrapped) -> None:
 
 
 def test_every_snapshot_lists_all_members_after_recovery() -> None:
-    spec = ClusterSpec(members=3, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_17_6)
     with closing(executors.create("ovsdb", spec)) as lab:
         inject_initial_faults(lab, spec)
         run_and_check(lab, recover(lab.view(), (), "", lab.files), DATABASES)
 
 
 def test_every_snapshot_lists_all_members_after_offline_restore(tmp_path) -> None:
-    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         backup = shutil.copy(lab.backup(Database.NB, lab.view().leader(Database.NB)[0]).text, tmp_path / "nb.backup")
         run_and_check(lab, restore(lab.view(), str(backup), offline=True), [Database.NB])

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.backups.scripts import PRINT_BACKUP, as_one_line
@@ -31,7 +31,7 @@ HEADER = """0f9cfc2e-0000-4000-8000-000000000000
 
 @pytest.fixture
 def lab():
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_17_6))) as executor:
         yield executor
 
 

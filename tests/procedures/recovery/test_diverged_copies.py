@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database
@@ -114,7 +114,7 @@ def test_plans_keep_most_complete_copy_for_seeds_that_once_failed(number: int) -
 def evaluate_plans(draw: RandomChoices) -> tuple[list[str], int]:
     """Make the copies diverge and build every plan. Return the losses of data, and the number of allowed plans."""
     losses, allowed = [], 0
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_17_6))) as lab:
         events = []
         for _ in range(draw.number("events", 3, 7)):
             client = lab.client()

@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -39,7 +39,7 @@ RECOVERIES = {
 def test_interrupted_recovery_completes_or_is_refused(verb: str, step: int) -> None:
     """A read-only step cannot be interrupted midway, so the fault is then injected before the step."""
     request, initial_faults, _ = RECOVERIES[verb]
-    spec = ClusterSpec(members=3, begin=initial_faults, versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(members=3, begin=initial_faults, versions=V1_17_6)
     for position in ("during", "before"):
         summary = single_run.run(
             Case(request, spec, (PlannedFault.parse(f"{step}:{position}:operator-dies"),)), "ovsdb"
@@ -57,7 +57,7 @@ def test_interrupted_restore_completes_on_every_member(step: int, tmp_path) -> N
     for position in ("during", "before"):
         case = Case(
             request,
-            ClusterSpec(members=3, versions=V1_13_OVS_3_1),
+            ClusterSpec(members=3, versions=V1_17_6),
             (PlannedFault.parse(f"{step}:{position}:operator-dies"),),
         )
         with closing(open_lab(case, "ovsdb")) as lab:

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -27,7 +27,7 @@ TIMEOUT = 600.0
 @pytest.fixture(params=["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
 def lab(request):
     executors.import_backend(request.param)
-    with closing(executors.create(request.param, ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as executor:
+    with closing(executors.create(request.param, ClusterSpec(members=3, versions=V1_17_6))) as executor:
         yield executor
 
 
@@ -74,7 +74,7 @@ def test_newest_data_on_kicked_server_blocks_plans_and_can_be_recovered(lab) -> 
 def test_restore_recovers_backup_after_total_data_loss(tmp_path) -> None:
     """ovn-northd generates a new mac_prefix for the empty databases, which blocks the first restore."""
     executors.import_backend("ovsdb")
-    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         rows = write_rows(lab)
         backup = tmp_path / "nb.backup"
         shutil.copy(lab.backup(NB, lab.view().leader(NB)[0]).text, backup)
@@ -149,7 +149,7 @@ def test_recover_uses_backup_files_left_by_start_script() -> None:
     file.
     """
     executors.import_backend("ovsdb")
-    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_17_6))) as lab:
         rows = write_rows(lab)
         lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
         machines = [lab.machines.hosts[node] for node in (A, B, C)]

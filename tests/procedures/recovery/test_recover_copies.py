@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import Database, DatabaseCopy
 from harness.cluster.faults import Fault, FaultKind
@@ -91,7 +91,7 @@ def isolate_leader_with_entries(lab: LabExecutor) -> tuple[str, tuple[str, ...]]
 @pytest.fixture(params=["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
 def lab(request):
     executors.import_backend(request.param)
-    executor = executors.create(request.param, ClusterSpec(members=5, versions=V1_13_OVS_3_1))
+    executor = executors.create(request.param, ClusterSpec(members=5, versions=V1_17_6))
     yield executor
     executor.close()
 

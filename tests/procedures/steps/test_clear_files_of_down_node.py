@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, Fault, FaultKind, create_cluster
 from harness.executor import LabExecutor
 from harness.procedures import guarded
@@ -16,7 +16,7 @@ from harness.runner import Progress, run
 from harness.runner.runner import StepOutcome
 from tests.support.messages import mentions
 
-SPEC = ClusterSpec(members=5, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=5, versions=V1_17_6)
 OLD = SPEC.node_names()[4]
 
 

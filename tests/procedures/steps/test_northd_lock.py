@@ -7,19 +7,19 @@ from importlib.resources import files
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.northd import NOT_CONNECTED, REQUEUE, STATUS_COMMANDS, build_northd_script, is_running
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
-NODES = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
+NODES = ClusterSpec(versions=V1_17_6).node_names()
 
 
 @pytest.fixture
 def lab():
-    with Lab("ovsdb").closing(ClusterSpec(versions=V1_13_OVS_3_1)) as lab:
+    with Lab("ovsdb").closing(ClusterSpec(versions=V1_17_6)) as lab:
         yield lab
 
 

@@ -5,7 +5,7 @@ import inspect
 import pickle
 from contextlib import closing
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import ClusterSpec, ClusterView, Plan, create_cluster
 from harness.procedures import guarded, steps
 from harness.procedures.custom.python_procedure import PythonProcedure
@@ -21,7 +21,7 @@ def remove_with_pause(view: ClusterView, name: str) -> Plan:
 
 
 def test_origin_survives_normalization_and_pickling(monkeypatch, request):
-    with closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_13_OVS_3_1))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_17_6))) as cluster:
         view = cluster.view()
     procedure = PythonProcedure(__name__, "remove_with_pause", ".")
     plan = procedure.call("remove", view, (view.labelled()[0].name,), guarded.PlanOptions())

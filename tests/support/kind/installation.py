@@ -1,10 +1,10 @@
 """The default installation for the tests on the kind cluster, and a check that its rollouts have finished."""
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kind.executor import KindExecutor
 
-SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 
 
 def is_settled(lab: KindExecutor) -> bool:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.emulator import workspace
@@ -20,7 +20,7 @@ from harness.emulator.running_labs import KUBECONFIG
 from harness.emulator.server.app import ApiServer
 
 SPEED = 30.0
-SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+SPEC = ClusterSpec(spares=1, versions=V1_17_6)
 
 needs_kubectl = pytest.mark.skipif(
     shutil.which("kubectl") is None, reason="kubectl is not installed: apt-get install kubernetes-client"

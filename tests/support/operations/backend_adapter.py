@@ -19,10 +19,11 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_17_6
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.patches import STRATEGIC_MERGE_PATCH_TYPE
-from harness.cluster import Database, Versions
+from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.clock import LabClock
 from harness.emulator.kube.objects import LabObjects
@@ -37,7 +38,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.shell.interpreter import ProgramCall, Streams
 
 USER = "operator@example.org"
-RECENT = Versions((1, 30), "v1.13.15", "3.1")
+RECENT = V1_17_6
 
 START_TIME = 1_767_225_600.0
 """The Unix time at which a lab's clock starts (2026-01-01)."""

@@ -19,7 +19,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
@@ -189,7 +189,7 @@ def main() -> None:
     rng, tally, total, swaps = random.Random(seed), Counter[str](), 0, 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Print the progress on SIGTERM too.
     executors.import_backend("ovsdb")
-    lab = executors.create("ovsdb", ClusterSpec(members=3, spares=1, time_scale=SCALE, versions=V1_13_OVS_3_1))
+    lab = executors.create("ovsdb", ClusterSpec(members=3, spares=1, time_scale=SCALE, versions=V1_17_6))
     try:
         with tempfile.TemporaryDirectory() as folder, closing(ApiServer(lab)) as server:
             launcher = CommandLauncher(server, Path(folder))

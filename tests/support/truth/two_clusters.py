@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from fake_kube import cluster
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -28,7 +28,7 @@ PATH=${{PATH#*:}} TMPDIR='{at}/tmp' exec mktemp
 
 def create_other_lab(nodes: tuple[tuple[str, str], ...] = ()) -> Lab:
     """Return a lab with its own UID and Raft cluster IDs. By default, its nodes equal those of any other lab."""
-    spec = ClusterSpec(spares=1, nodes=nodes, clusters=(("nb", "11112222"), ("sb", "33334444")), versions=V1_13_OVS_3_1)
+    spec = ClusterSpec(spares=1, nodes=nodes, clusters=(("nb", "11112222"), ("sb", "33334444")), versions=V1_17_6)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(cluster, "uid", partial(cluster.uid, "other"))
         lab = Lab(spec, Tape(seed=3))
