@@ -4,7 +4,9 @@ import pytest
 
 from fake_kube.profile import kube_ovn_profile
 from fake_raft import by_version
+from harness.cluster import kube_ovn_releases
 from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips, ovs_patch_release, ovs_release, plugin_waits
+from harness.cluster.kube_ovn_scripts import list_known_versions
 
 RELEASES = ("v1.10.6", "v1.11.17", "v1.12.28", "v1.13.15", "v1.14.41", "v1.15.17", "v1.15.18", "v1.16.2", "v1.16.3")
 
@@ -41,3 +43,12 @@ def test_simulated_ovs_has_pre_vote_bug_only_if_kube_ovn_release_has_it(release:
     ovs = ovs_patch_release(release)
     assert ovs.startswith(ovs_release(release))
     assert by_version(ovs).drops_disruptive is not has_bug
+
+
+def test_rules_of_current_releases_match_simulator_for_every_examined_release() -> None:
+    for release in (release for version in list_known_versions() for release in version.releases):
+        profile = kube_ovn_profile(release)
+        assert kube_ovn_releases.rebuild_needs_quorum(release) == profile.rebuild_needs_quorum, release
+        assert kube_ovn_releases.probes_check_files(release) == profile.health_checks_files, release
+        assert kube_ovn_releases.kicks_duplicate_members(release) == profile.kicks_duplicate_members, release
+        assert kube_ovn_releases.is_standalone_with_one_address(release) == profile.selects_mode_by_files, release

@@ -89,7 +89,7 @@ def test_non_numeric_deletion_cost_counts_as_zero() -> None:
 
 
 def test_longest_ready_pod_is_deleted_last_on_1_20() -> None:
-    view, workload = change_node_ips(healthy(3))
+    view, workload = change_node_ips(healthy(3).kubernetes(1, 20))
     assert rollout_order.is_deleted_last(view, workload, A)
     assert not rollout_order.is_deleted_last(view, workload, B)
     assert not rollout_order.is_deleted_last(view, workload, C)

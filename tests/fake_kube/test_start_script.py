@@ -507,3 +507,53 @@ def test_script_runner_sleeps_on_its_own_clock_instead_of_asking_node() -> None:
     timed.clock.run(2)
     assert len(timed.node.requests_of(StartServer)) == 2
     assert timed.node.requests_of(SleepFor) == []
+
+
+# -- Releases that rebuild a file only with a live quorum --------------------------------------------------------------
+
+CURRENT = kube_ovn_profile("v1.17.6")
+
+
+@pytest.mark.parametrize(
+    ("node_ips", "responses", "is_rebuilt"),
+    [("3,4,5", 2, True), ("3,4,5", 1, False), ("3,4,5,6", 2, False), ("3,4,5,6", 3, True), ("3,4", 1, False)],
+)
+def test_rebuild_needs_responses_from_more_than_half_of_node_ips(node_ips, responses, is_rebuilt) -> None:
+    node = create_node("3", replace(BROKEN, header=SAVED_HEADER), MEMBER, live=("c1c1",) * responses)
+    assert node.run(node_ips, CURRENT) == (None if is_rebuilt else 1)
+    assert [type(request) for request in node.file_operations()] == ([Rejoin] if is_rebuilt else [])
+
+
+@pytest.mark.parametrize(
+    ("file", "live"),
+    [
+        (BROKEN, ("c1c1", "c1c1")),
+        (replace(BROKEN, header=RaftHeaderFile(ZERO, "5a5a")), ("c1c1", "c1c1")),
+        (replace(BROKEN, header=SAVED_HEADER), ("c2c2", "c2c2")),
+        (replace(BROKEN, header=SAVED_HEADER), ("c1c1", "c2c2")),
+        (replace(GARBAGE, header=SAVED_HEADER), ("c1c1", "c1c1")),
+    ],
+    ids=["no-header", "incomplete-header", "other-cluster", "two-clusters", "unreadable"],
+)
+def test_script_keeps_file_that_it_cannot_rebuild(file, live) -> None:
+    node = create_node("3", file, MEMBER, live=live, fixable=True)
+    assert node.run("3,4,5", CURRENT) == 1
+    assert node.file_operations() == []
+
+
+@pytest.mark.parametrize(
+    ("nb", "sb", "node_ips", "code", "created"),
+    [
+        (MISSING, MISSING, "4", None, [CreateStandalone]),
+        (replace(MISSING, header=SAVED_HEADER), MISSING, "3", None, [ArchiveFile, CreateCluster]),
+        (MEMBER, MEMBER, "3", None, []),
+        (MEMBER, MEMBER, "", 1, []),
+        (STANDALONE, MEMBER, "3", 1, []),
+        (MEMBER, MEMBER, "3,4,", 1, []),
+    ],
+    ids=["foreign-address", "header", "member", "no-address", "mixed", "empty-address"],
+)
+def test_files_select_mode_if_node_ips_has_one_address(nb, sb, node_ips, code, created) -> None:
+    node = create_node("3", nb, sb)
+    assert node.run(node_ips, CURRENT) == code
+    assert [type(request) for request in node.file_operations()] == created

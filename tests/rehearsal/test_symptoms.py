@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_16_2, V1_17_6
 from harness import executors
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -20,7 +20,8 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 SECOND_ADDRESS = SPEC.addresses()[1]
-CASE = idle_cluster_case(SPEC, "wipe", SECOND)
+CASE = idle_cluster_case(replace(SPEC, versions=V1_16_2), "wipe", SECOND)
+"""A run that fails, because this release leaves the stale member in the cluster."""
 
 
 @pytest.fixture(scope="module")

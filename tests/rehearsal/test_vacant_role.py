@@ -46,7 +46,7 @@ def test_fault_hits_next_leader_if_nb_has_none(step: Step) -> None:
 
 def test_fault_is_injected_immediately_if_node_has_role() -> None:
     summary = rehearse(Sleep(30), "1:before:crash@nb-leader")
-    assert crashes(summary) == [(0.0, FIRST)]
+    assert crashes(summary) == [(times_of(summary, "step 1")[0], FIRST)]
     assert not times_of(summary, WAITS)
 
 

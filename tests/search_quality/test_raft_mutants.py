@@ -24,8 +24,10 @@ from tests.support.simulation import compute_run_digests
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
+WITHOUT_PRE_VOTE = replace(V1_17_6, ovs="3.1")
+"""The releases of the search. A pre-vote prevents most of the competing elections that reveal these bugs."""
 OLD_NODE = "kube-ovn-control-plane3"
-REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_17_6))
+REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=WITHOUT_PRE_VOTE))
 DEFAULT_FAULT_TYPES = ("crash", "restart", "partition", "pause")
 """The fault types to inject. The list is short, because a mutant may hold endless elections, which makes runs slow."""
 RUNS = 200
