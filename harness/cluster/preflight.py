@@ -21,6 +21,7 @@ UNKNOWN_CAUSE = "cause unknown"
 ACCEPT_OPTION = "--accept-finding"
 RECENT_ERROR, FILE_NOT_VERIFIED = "recent-error", "file-not-verified"
 LOW_DISK_SPACE = "low-disk-space"
+UNKNOWN_SCRIPTS = "unknown-scripts"
 MIN_LETTERS = 8
 """The number of letters that the text of an accepted message needs, so that it cannot match every message."""
 
@@ -228,7 +229,7 @@ class Check:
 
 
 class Acceptance(NamedTuple):
-    """A value of ``--accept-finding``. ``text`` selects the occurrences: a part of a message, or a node's name."""
+    """A value of ``--accept-finding``. ``text`` is a part of a message, a node's name or the scripts' fingerprint."""
 
     finding_id: str
     text: str
@@ -251,10 +252,11 @@ def parse_acceptance(value: str) -> Acceptance:
     """Parse ``ID:TEXT``. Raise :class:`BadInput` if the finding cannot be accepted, or the text is too general."""
     finding_id, _, text = (part.strip() for part in value.partition(":"))
     problem = f"invalid value for {ACCEPT_OPTION}: {value!r}"
-    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED, LOW_DISK_SPACE) or not text:
+    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED, LOW_DISK_SPACE, UNKNOWN_SCRIPTS) or not text:
         raise BadInput(
             problem,
-            why=f"expected {RECENT_ERROR}:TEXT, {FILE_NOT_VERIFIED}:NODE or {LOW_DISK_SPACE}:NODE",
+            why=f"expected {RECENT_ERROR}:TEXT, {FILE_NOT_VERIFIED}:NODE, {LOW_DISK_SPACE}:NODE or "
+            f"{UNKNOWN_SCRIPTS}:FINGERPRINT",
             todo="for any other finding, follow the advice of ovnswap status",
         )
     if finding_id == RECENT_ERROR and not is_specific(text):

@@ -4,17 +4,42 @@ A workload has several Kube-OVN releases while an upgrade is unfinished. A lab t
 releases from here.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Versions, kube_ovn_releases
 from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change, ovs_patch_release
 from harness.cluster.names import CONTROLLER
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, Acceptance
+from harness.cluster.script_recognition import ClusterScripts
 from harness.cluster.spec import TODAY
 from harness.util.phrases import join_names
 
 _DEVELOPMENT_BRANCH = "master"
 """The simulator's profile of Kube-OVN's development branch. It is part of the model, and is not a release."""
+
+
+def add_scripts(versions: Versions, scripts: ClusterScripts | None) -> Versions:
+    """Return ``versions`` with ``scripts``, and with the release that they identify.
+
+    ``versions`` has the tag of ovn-central's template. That tag stays if the scripts come from a pod with another one.
+    """
+    if scripts is None or scripts.tag != versions.kube_ovn:
+        return replace(versions, scripts=scripts)
+    return replace(versions, kube_ovn=scripts.select_release(), scripts=scripts)
+
+
+def accept_scripts(versions: Versions, accepted: Collection[Acceptance]) -> Versions:
+    """Return ``versions``, with its scripts marked as accepted if a value of ``--accept-finding`` names them."""
+    if versions.scripts is None or versions.scripts.acceptance not in accepted:
+        return versions
+    return replace(versions, scripts=replace(versions.scripts, is_accepted=True))
+
+
+def resolve_tag(view: ClusterView, tag: str) -> str:
+    """Return the release of an ovn-central image with ``tag``. If the scripts of that image were read, they decide."""
+    scripts = view.versions.scripts
+    return scripts.select_release(view.versions.kube_ovn) if scripts is not None and scripts.tag == tag else tag
 
 
 def find_running_pods(view: ClusterView) -> list[Pod]:
@@ -29,12 +54,14 @@ def find_running_pods(view: ClusterView) -> list[Pod]:
 def find_template_releases(view: ClusterView) -> tuple[str, ...]:
     """Return the release of ovn-central's template, and the one that the user specified if it differs."""
     central = view.workload(CENTRAL)
-    return _distinct(view.versions.kube_ovn, central.release if central is not None else "")
+    return _distinct(view.versions.kube_ovn, resolve_tag(view, central.release) if central is not None else "")
 
 
 def find_central_releases(view: ClusterView) -> tuple[str, ...]:
     """Return the known releases of ovn-central's template and pods, starting with that of the template."""
-    return _distinct(*find_template_releases(view), *(pod.release for pod in find_running_pods(view)))
+    return _distinct(
+        *find_template_releases(view), *(resolve_tag(view, pod.release) for pod in find_running_pods(view))
+    )
 
 
 def find_controller_releases(view: ClusterView) -> tuple[str, ...]:
@@ -82,16 +109,24 @@ def find_unexamined(versions: Iterable[Versions]) -> dict[str, str]:
     """Map the name of each unexamined release to the range of examined releases to compare it with.
 
     Kube-OVN releases come first. An unknown Kube-OVN release is skipped, because there is no release to name.
+    A newer patch release is skipped if it is known to have the scripts of an examined one.
     """
     kube_ovn: dict[str, str] = {}
     kubernetes: dict[str, str] = {}
     for entry in versions:
-        if entry.kube_ovn not in ("", _DEVELOPMENT_BRANCH) and not kube_ovn_releases.is_examined(entry.kube_ovn):
+        is_known = kube_ovn_releases.is_examined(entry.kube_ovn) or is_recognized_patch(entry)
+        if entry.kube_ovn not in ("", _DEVELOPMENT_BRANCH) and not is_known:
             kube_ovn[f"Kube-OVN {entry.kube_ovn}"] = f"Kube-OVN {kube_ovn_releases.describe_examined(entry.kube_ovn)}"
         if entry.kubernetes > kube_ovn_releases.NEWEST_KUBERNETES:
             examined = f"{_name_kubernetes(kube_ovn_releases.NEWEST_KUBERNETES)} and earlier"
             kubernetes[_name_kubernetes(entry.kubernetes)] = examined
     return kube_ovn | kubernetes
+
+
+def is_recognized_patch(versions: Versions) -> bool:
+    """Check whether the Kube-OVN release is a newer patch release with the scripts of the last examined one."""
+    scripts = versions.scripts
+    return scripts is not None and scripts.is_newer_patch and scripts.tag == versions.kube_ovn
 
 
 def _name_kubernetes(release: tuple[int, int]) -> str:

@@ -17,6 +17,7 @@ from harness.cluster.kube_ovn_releases import DEFAULT_KUBERNETES
 from harness.cluster.log_lines import Message
 from harness.cluster.preflight import Acceptance
 from harness.cluster.run_record import RunRecord
+from harness.cluster.script_recognition import ClusterScripts
 from harness.cluster.workload_fields import HelmAnnotations, OtherAddresses, WorkloadSettings
 
 CENTRAL = "ovn-central"
@@ -478,11 +479,15 @@ class NodeFiles:
 
 @dataclass(frozen=True, slots=True)
 class Versions:
-    """The versions of Kubernetes (major, minor), Kube-OVN ("" if unknown) and ovsdb-server's OVS."""
+    """The versions of Kubernetes (major, minor), Kube-OVN ("" if unknown) and ovsdb-server's OVS.
+
+    ``scripts`` describes the scripts of a real cluster, also in a lab that copies it. It is None if they were not read.
+    """
 
     kubernetes: tuple[int, int] = DEFAULT_KUBERNETES
     kube_ovn: str = ""
     ovs: str = ""
+    scripts: ClusterScripts | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     def options(self, *, ovs: bool = True) -> dict[str, str]:
         """Return the command-line options that select these versions.

@@ -32,6 +32,7 @@ from harness.pasted.logs import (
     split_collected_log,
 )
 from harness.pasted.raft_status import OtherDatabase, StatusResponse, StorageStatus, parse_responses
+from harness.pasted.script_checksums import ScriptChecksums, find_checksum_lines, read_script_checksums
 from harness.pasted.transcript import (
     CommandSection,
     InputLocation,
@@ -109,6 +110,7 @@ class PastedFacts:
     enable_ssl: list[str] = field(default_factory=list)
     northd_probe_intervals: list[int] = field(default_factory=list, kw_only=True)
     free_space: list[line_facts.FreeSpace] = field(default_factory=list, kw_only=True)
+    script_checksums: list[ScriptChecksums] = field(default_factory=list, kw_only=True)
     changes: list[InterleavedLine] = field(default_factory=list)
     problem_lines: list[InterleavedLine] = field(default_factory=list)
     releases: line_facts.Releases = field(default_factory=line_facts.Releases)
@@ -140,7 +142,7 @@ class PastedFacts:
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
         facts: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         facts += [*self.pods_node_ips, *self.enable_ssl, *self.node_reports, *self.file_checks]
-        facts += [*self.northd_probe_intervals, *self.port_probes, *self.free_space]
+        facts += [*self.northd_probe_intervals, *self.port_probes, *self.free_space, *self.script_checksums]
         facts += [entry for entry in self.scaled if entry[1] == 0]
         return (
             len(facts) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
@@ -186,6 +188,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
     facts.objects = _sort_by_time(facts.objects, [item.source for item in facts.objects])
     facts.files = _sort_by_time(facts.files, [item.source for item in facts.files])
     facts.free_space = _sort_by_time(facts.free_space, [item.source for item in facts.free_space])
+    facts.script_checksums = _sort_by_time(facts.script_checksums, [item.source for item in facts.script_checksums])
     facts.node_ips = _sort_by_time(facts.node_ips, [source for source, _ in facts.node_ips])
     if all(source.at is not None for source, _ in facts.node_ips):
         facts.node_ips = facts.node_ips[-1:]
@@ -271,6 +274,8 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.pods_node_ips += line_facts.pods_node_ips(section)
         facts.northd_probe_intervals += line_facts.northd_probe_intervals(section)
         facts.free_space += line_facts.read_free_space(section, command)
+        facts.script_checksums += read_script_checksums(section, command)
+        understood |= find_checksum_lines(section)
         facts.scaled += line_facts.replicas(section)
         facts.enable_ssl += line_facts.enable_ssl(section)
         # Read versions from plain text only. A Node object lists cached images, which may be years old.

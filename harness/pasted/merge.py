@@ -50,6 +50,7 @@ from harness.pasted.listings import (
 from harness.pasted.logs import report_stopped_containers, resolve_pod_logs, resolve_symptoms
 from harness.pasted.node_files import combine_files
 from harness.pasted.raft_status import StatusResponse
+from harness.pasted.script_checksums import apply_script_checksums
 from harness.pasted.server_reports import (
     NodeResolver,
     add_queried_pods,
@@ -183,7 +184,9 @@ def merge_facts(
         certificates=evidence.certificates,
         chains=evidence.chains,
     )
-    view = replace(view, port_probes=resolve_probes(found.port_probes, view))
+    view = apply_script_checksums(
+        replace(view, port_probes=resolve_probes(found.port_probes, view)), found.script_checksums
+    )
     files = _merge_files(view, found, place)
     unread = (
         *list_unused_input(view, found, inferred, without_address, remarks.earlier),

@@ -5,6 +5,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from tests.support.collect.fake_kubectl import SCRIPT_CHECKSUMS
+
 BUNDLES = [
     (("expired", "current"), "current", []),
     (("current", "expired"), "expired", ["certificate-expired"]),
@@ -33,5 +35,5 @@ def install_certificates(directory: Path, programs: Path, bundle: tuple[str, ...
     (directory / "cacert").write_text("".join((directory / f"{name}.pem").read_text() for name in bundle))
     for name in ("openssl", "sha256sum"):
         script = f'for word; do shift; set -- "$@" "${{word#/var/run/tls/}}"; done\nexec {shutil.which(name)} "$@"\n'
-        (programs / name).write_text(f"#!/bin/sh\ncd {shlex.quote(str(directory))} || exit\n{script}")
+        (programs / name).write_text(f"#!/bin/sh\n{SCRIPT_CHECKSUMS}cd {shlex.quote(str(directory))} || exit\n{script}")
         (programs / name).chmod(0o755)

@@ -2,12 +2,16 @@
 
 import posixpath
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from fake_kube import api_errors
 from fake_kube.objects import Object, uid
+from harness.cluster import CENTRAL
+from harness.cluster.kube_ovn_releases import release_of_image
 from harness.emulator.clock import LabClock
 from harness.emulator.nodes.backends import SimulatedNodes, create_nodes
 from harness.emulator.nodes.helm import HelmRelease
+from harness.emulator.nodes.image_scripts import run_sha256sum
 from harness.emulator.nodes.power import NodePower
 from harness.emulator.nodes.system_tools import system_programs
 from harness.emulator.protocols import LabCluster
@@ -103,7 +107,12 @@ class Containers:
             if "valueFrom" not in variable
         }
         variables |= {"POD_IP": pod["status"].get("podIP", ""), "POD_NAME": name}
-        return self._create_shell(machine.name, ProcessFiles(self._container_files[instance], mounts), variables)
+        programs: dict[str, ShellProgram] = {}
+        if selected["name"] == CENTRAL:
+            release = release_of_image(selected.get("image", "")) or self._cluster.spec.versions.kube_ovn
+            programs["sha256sum"] = partial(run_sha256sum, release)
+        files = ProcessFiles(self._container_files[instance], mounts)
+        return self._create_shell(machine.name, files, variables, programs)
 
     def report_inconsistent_data(self, node: str) -> None:
         """Make the servers on ``node`` report inconsistent data in their storage status. Their data does not change."""

@@ -117,7 +117,8 @@ get() {
 '
 }
 
-# This script runs in each ovn-central pod. $1 is the kubectl exec prefix to show before each command.
+# This script runs in each ovn-central pod. $1 is the kubectl exec prefix to show before each command. $2 lists the pods
+# that have already responded, so that only one pod reports the checksums of the scripts in its image.
 inside='
 ctl=ovs-appctl
 command -v ovn-appctl >/dev/null && ctl=ovn-appctl
@@ -150,6 +151,8 @@ done
 found=$(run ovn-nbctl --no-leader-only --timeout=5 --if-exists get NB_Global . options:northd_probe_interval) && echo "$found"
 run ls -lnA /etc/ovn || echo "ls: failed with exit code $?"
 run df -B 1K --output=avail /etc/ovn | grep -E "^[$] |^ *[0-9]+$"
+[ -n "$2" ] || run sha256sum /kube-ovn/start-db.sh /kube-ovn/ovn-healthcheck.sh /kube-ovn/ovn-db-check.py \
+  /kube-ovn/ovn-db-mode.sh /kube-ovn/ovn-db-ssl-options.sh
 run ovsdb-server --version
 for name in nb sb; do # Each kind of line is selected separately, so that frequent ones cannot displace the others.
   file=/var/log/ovn/ovsdb-server-$name.log
@@ -382,6 +385,8 @@ BEGIN {
   ip = "([0-9]+[.][0-9]+[.][0-9]+[.][0-9]+|[0-9a-f]*:[0-9a-f:]*:[0-9a-f]*)"
   time = "[0-9]+-[0-9]+-[0-9]+T[0-9:.]+Z"
   host = "(tcp|ssl):[[]?[-A-Za-z0-9.]+]?:[0-9]+"
+  script = "/kube-ovn/(start-db[.]sh|ovn-healthcheck[.]sh|ovn-db-check[.]py|ovn-db-mode[.]sh|ovn-db-ssl-options[.]sh)"
+  script_line = "^([0-9a-f]+ +" script "|sha256sum: (can.t open )?.?" script ".?: No such file or directory)$"
   formats = "^(# ovnswap cluster file, version 1(, with end marker)?( [(]ovnswap status FILE[)])?|# end of ovnswap cluster file" \
     "|[]][}]|" time "|status: ok|total [0-9]+|ovsdb-server [(]Open vSwitch[)] [0-9.]+|DPDK [0-9.]+|notAfter=[A-Z][a-z][a-z] [0-9: ]+ GMT" \
     "|/var/run/tls/cert: OK|[0-9a-f]+ +/var/run/tls/cacert|from " ip " to " ip " port [0-9]+: open|inet6? " ip \
@@ -394,7 +399,7 @@ BEGIN {
     "|(next_|match_|prev_|commit_)?index|(prev_)?(term|servers)|server_id)"
   separator = "[][ ():,=<>\"-]"
   raft_line = "^" separator "*(" token separator "+)*" token "?$"
-  phrases = time "[|][0-9]+[|][a-z_]+[|][A-Z]+[|]|(ov[sn]-appctl|ovn-nbctl|ovsdb-tool|ovsdb-client|ovsdb error|status|ls): " \
+  phrases = time "[|][0-9]+[|][a-z_]+[|][A-Z]+[|]|(ov[sn]-appctl|ovn-nbctl|ovsdb-tool|ovsdb-client|ovsdb error|status|ls|sha256sum): " \
     "|/(etc|var/run)/ovn/ovn[ns]b_db[.](db|ctl|pid)|from " ip " to " ip " port [0-9]+: (blocked|not checked): " \
     "|cannot (connect to|read pidfile)|failed to connect to|unknown cluster|\"cluster/status\" is not a valid command" \
     "|server returned an error|Alarm clock|terminating with signal [0-9]+|(command terminated|failed) with (exit code|status) [0-9]+" \
@@ -442,7 +447,7 @@ BEGIN {
       split(substr(rest, RSTART, RLENGTH), word, /[^-A-Za-z0-9.]+/)
       note(word[2], "name")
     }
-  } else if (!/^(error|log): |^[{]"kind":/ && $0 !~ formats) $0 = /^#/ ? "# (redacted)" : reduce($0)
+  } else if (!/^(error|log): |^[{]"kind":/ && $0 !~ formats && $0 !~ script_line) $0 = /^#/ ? "# (redacted)" : reduce($0)
   find($0, "[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+", 4)
   find($0, "[0-9a-f]*:[0-9a-f:]*:[0-9a-f]*", 6)
   if (/^[{]"kind":/ && !/^[{]"kind":"List"/) strings($0)
@@ -453,7 +458,7 @@ END {
   for (name in unowned) note(name, "name")
   rename("node", "node-"); rename("name", "name-"); rename(4, "198.18.%d.%d"); rename(6, "2001:db8::%x")
   for (i = 1; i <= count; i++) {
-    fixed = line[i] ~ /^#/ ? 1 : index(line[i], " -c ovn-central -- ") # The commands in a pod contain no names.
+    fixed = line[i] ~ /^#/ || line[i] ~ script_line ? 1 : index(line[i], " -c ovn-central -- ") # The commands in a pod contain no names.
     print line[i] ~ /^[{]"kind":/ ? strings(line[i], 1) : fixed ? swap(substr(line[i], 1, fixed - 1)) substr(line[i], fixed) : swap(line[i])
   }
 }
@@ -533,7 +538,8 @@ collect() { # Print the body of the cluster file.
   for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep '"phase":"Running"' |
     sed 's/.*},"name":"\([^"]*\)","namespace".*"nodeName":"\([^"]*\)".*/\2 \1/' | sort | cut -d ' ' -f 2); do
     lead="kubectl -n $namespace exec $pod -c ovn-central --"
-    ask "$lead sh" within "$patience" -n "$namespace" exec "$pod" -c ovn-central -- sh -c "$inside" sh "$lead" || continue
+    ask "$lead sh" within "$patience" -n "$namespace" exec "$pod" -c ovn-central -- sh -c "$inside" sh "$lead" "$responding" ||
+      continue
     responding="$responding $pod"
     addresses="$addresses $(printf '%s\n' "$pods" | grep -F "\"name\":\"$pod\"" | sed -n 's/.*"podIP":"\([^"]*\)".*/\1/p')"
     for name in nb sb; do

@@ -12,6 +12,7 @@ import subprocess
 from collections.abc import Iterator
 from functools import cache
 
+from harness.cluster.kube_ovn_scripts import CHECKSUM_COMMAND
 from harness.errors import BadInput
 from harness.pasted.collect import VERSION, script
 from harness.pasted.node_files import HEADING
@@ -30,6 +31,7 @@ _COMMAND_IN_POD = "|".join(
         r"ovn-nbctl --no-leader-only --timeout=5 --if-exists get NB_Global \. options:northd_probe_interval",
         r"ls -lnA /etc/ovn",
         r"df -B 1K --output=avail /etc/ovn",
+        re.escape(" ".join(CHECKSUM_COMMAND)),
         r"ovsdb-server --version",
         r"tail -n \d+ /var/log/ovn/ovsdb-server-[ns]b\.log",
         r"openssl x509 -noout -enddate -in /var/run/tls/(ca)?cert",

@@ -6,8 +6,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from harness.cluster import DATABASES
+from harness.cluster.kube_ovn_scripts import CHECKSUM_COMMAND, find_checksums
 from harness.executor import LabExecutor
 from tests.support.api_server import ApiServer, Socket, api_server
+from tests.support.collect.script_checksums import format_checksums
 
 PATHS = {"Node": "/api/v1/nodes", "Pod": "/api/v1/namespaces/{}/pods"}
 APPS = "/apis/apps/v1/namespaces/{}/"
@@ -40,6 +42,8 @@ def cluster_server(lab: LabExecutor, objects: list[dict[str, Any]]) -> Iterator[
 def _exec_output(lab: LabExecutor, node: str, command: list[str]) -> str:
     if command == ["true"]:  # The preflight check that exec works.
         return ""
+    if tuple(command) == CHECKSUM_COMMAND:
+        return format_checksums(find_checksums(lab.view().central_pod(node).release))
     if "--version" in command:
         return f"ovsdb-server (Open vSwitch) {lab.view().versions.ovs}.0\n"
     if "get-db-storage-status" in command[2]:

@@ -17,11 +17,16 @@ from typing import Any
 
 from harness.cluster import DATABASES
 from harness.cluster.client_port_probes import PortState
+from harness.cluster.kube_ovn_scripts import find_checksums
 from harness.executor import LabExecutor
 from harness.pasted.collect import script
 from harness.procedures.rules.client_ports import probe_members
 from tests.support.collect.kube_objects import list_objects_with_secrets
+from tests.support.collect.script_checksums import format_checksums
 from tests.support.paths import ROOT
+
+SCRIPT_CHECKSUMS = 'case $1 in /kube-ovn/*) exec cat "$POD/checksums" ;; esac\n'
+"""The line with which a fake sha256sum reports the scripts of the pod's image."""
 
 POD_PROGRAMS = {
     "ovn-appctl": """#!/bin/sh
@@ -52,6 +57,7 @@ for remote; do :; done
 grep -qF "${remote#*:}" "$POD/blocked" || exit 0
 exit 142
 """,
+    "sha256sum": f'#!/bin/sh\n{SCRIPT_CHECKSUMS}PATH=${{PATH#*:}} exec sha256sum "$@"\n',
     "sleep": "#!/bin/sh\n",
     "ovsdb-server": '#!/bin/sh\nexec cat "$POD/release"\n',
 }
@@ -125,7 +131,9 @@ def create_fake_kubectl(lab: LabExecutor, path: Path) -> FakeKubectl:
         (pod_dir / "files").write_text("\n".join(["total 0", *lines, ""]))
         is_full = any(report.free_bytes == 0 for report in view.reports if report.node == pod.node)
         (pod_dir / "free-space").write_text(f"   Avail\n{0 if is_full else 50 << 20:8}\n")
-        (pod_dir / "release").write_text(f"ovsdb-server (Open vSwitch) {view.versions.ovs}.0\n")
+        (pod_dir / "checksums").write_text(format_checksums(find_checksums(pod.release)))
+        ovs = view.versions.ovs if view.versions.ovs.count(".") == 2 else f"{view.versions.ovs}.0"
+        (pod_dir / "release").write_text(f"ovsdb-server (Open vSwitch) {ovs}\n")
     release = "v{}.{}.7".format(*view.versions.kubernetes)
     versions = {"clientVersion": {"gitVersion": "v1.32.1"}, "serverVersion": {"gitVersion": release}}
     (path / "version.json").write_text(json.dumps(versions, indent=2))

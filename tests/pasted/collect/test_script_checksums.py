@@ -1,0 +1,66 @@
+"""A cluster file records the checksums of ovn-central's scripts, which identify the release."""
+
+from contextlib import closing
+
+import pytest
+
+from ci.pinned import V1_16_2
+from harness import ClusterSpec, Text, create_cluster, diagnose, read_cluster
+from harness.cluster.kube_ovn_scripts import CHECKSUM_COMMAND, SCRIPT_NAMES, find_checksums
+from harness.pasted.collect.redaction import redact
+from tests.support.collect.fake_kubectl import create_fake_kubectl
+from tests.support.collect.script_checksums import format_checksums
+
+pytestmark = pytest.mark.slow
+
+OUTPUT = format_checksums(find_checksums("v1.16.2"))
+
+
+@pytest.fixture(scope="module")
+def collected(tmp_path_factory):
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_16_2))) as lab:
+        text = create_fake_kubectl(lab, tmp_path_factory.mktemp("collect")).collect().stdout
+    assert OUTPUT in text
+    return text
+
+
+def read_view(text):
+    cluster = read_cluster([Text("cluster.txt", text)])
+    assert not cluster.unread
+    return cluster.view
+
+
+def test_collect_reads_checksums_once_and_missing_scripts_are_not_faults(collected):
+    assert collected.count(f" -- {' '.join(CHECKSUM_COMMAND)}\n") == 1
+    view = read_view(collected)
+    assert view.versions.scripts.releases == ("v1.16.0", "v1.16.1", "v1.16.2")
+    assert (view.versions.kube_ovn, view.remarks, list(diagnose(view))) == ("v1.16.2", (), [])
+
+
+@pytest.mark.parametrize("checksums", [find_checksums("v1.16.2"), dict.fromkeys(SCRIPT_NAMES, "5" * 64), {}])
+def test_redaction_keeps_checksums_even_if_node_is_named_like_script(collected, checksums):
+    text = collected.replace(OUTPUT, format_checksums(checksums)).replace("kube-ovn-control-plane4", "sh")
+    scripts = read_view(text).versions.scripts
+    assert scripts is not None
+    assert read_view(redact(text, "cluster.txt")).versions.scripts == scripts
+
+
+def test_redaction_removes_other_output_of_sha256sum(collected):
+    text = collected.replace(OUTPUT, f"{'5' * 64}  /kube-ovn/acme.sh\nsha256sum: /acme: Permission denied\n")
+    redacted = redact(text, "cluster.txt")
+    assert "acme" not in redacted
+    assert read_view(redacted).versions.scripts is None
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "",
+        "sh: 40: sha256sum: not found\n",
+        "".join(OUTPUT.splitlines(keepends=True)[:2]),
+        OUTPUT.replace("No such file or directory", "Permission denied", 1),
+    ],
+)
+def test_failed_read_leaves_release_of_tag_and_causes_no_finding(collected, output):
+    view = read_view(collected.replace(OUTPUT, output))
+    assert (view.versions.scripts, view.versions.kube_ovn, list(diagnose(view))) == (None, "v1.16.2", [])
