@@ -11,6 +11,7 @@ from harness.cluster import DATABASES, Database, Report, raft_status
 from harness.cluster.failed_queries import is_failed_query
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind, kinds_with
 from harness.errors import BadInput, OvnswapError
+from harness.executors.ovsdb.machine import APPENDED_ZEROS, TRUNCATED_BYTES
 
 RAFT_PORTS = {
     kind: f"{{ {', '.join(str(database.raft_port) for database in FAULT_PROPERTIES[kind].partitioned_databases)} }}"
@@ -28,13 +29,14 @@ NFT_TABLE = "inet ovnswap"
 _PACKET_COUNT_PATTERN = re.compile(r"packets (\d+)")
 
 DAMAGED_DATABASE = {FaultKind.NB_DAMAGED: Database.NB, FaultKind.SB_DAMAGED: Database.SB}
+TRUNCATED_DATABASE = {FaultKind.NB_TRUNCATED: Database.NB, FaultKind.SB_TRUNCATED: Database.SB}
 
 SUPPORTED_FAULTS = frozenset(
     {
         *(FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.NODE_UP, FaultKind.PAUSE, FaultKind.RESUME),
         *(FaultKind.WIPE, FaultKind.KEEP_COPY, FaultKind.STALE_DISK, *_BLOCKED_PORTS, FaultKind.HEAL),
         *(FaultKind.KUBELET_STOP, FaultKind.KUBELET_START),
-        *DAMAGED_DATABASE,
+        *(*DAMAGED_DATABASE, *TRUNCATED_DATABASE, FaultKind.ZERO_TAIL),
     }
 )
 
@@ -137,6 +139,10 @@ class KindFaults:
                 return self._stop_kubelet(node)
             case FaultKind.KUBELET_START:
                 return self._start_kubelet(node)
+            case FaultKind.NB_TRUNCATED | FaultKind.SB_TRUNCATED:
+                return self._truncate(node, TRUNCATED_DATABASE[kind])
+            case FaultKind.ZERO_TAIL:
+                return self._append_zeros(node)
         return self._inject_on_servers(kind, node)
 
     def _inject_on_servers(self, kind: FaultKind, node: str) -> bool:
@@ -168,6 +174,25 @@ class KindFaults:
                 )
             case _:
                 raise BadInput(f"fault {kind.value} cannot be injected on a single node")
+
+    def _truncate(self, node: str, database: Database) -> bool:
+        """Cut off the end of the file's last record, unless that record is the Raft header."""
+        file = f"{self._directory}/{database.file}"
+        has_log = f"""[ "$(grep -ac '^OVSDB CLUSTER ' {file})" -gt 1 ]"""
+        # Create a new file, because a running server keeps writing to the file that it has open.
+        return _run_on_node(node, f"{has_log} && head -c -{TRUNCATED_BYTES} {file} >{file}.cut && mv {file}.cut {file}")
+
+    def _append_zeros(self, node: str) -> bool:
+        """Kill the servers if they are running, and append zeros to each database file that exists."""
+        paths = (f"{self._directory}/{database.file}" for database in DATABASES)
+        files = [path for path in paths if _run_on_node(node, f"[ -e {path} ]")]
+        if not files:
+            return False
+        was_running = self._in_pod(node, KILL_SERVERS_SCRIPT)
+        has_appended = _run_on_node(node, f"truncate -s +{APPENDED_ZEROS} {' '.join(files)}")
+        if was_running:  # Stop the start script only now, so that no server starts before the files have changed.
+            self._in_pod(node, "kill 1")
+        return has_appended
 
     def _partition(self, node: str, fault: Fault) -> bool:
         """Drop all or some packets between ``node`` and the hosts that the fault separates from it."""
