@@ -47,9 +47,9 @@
 #   LAB_VERSION_COMPATIBILITY
 #                       The value of OVN_VERSION_COMPATIBILITY in the "lab" installation (chart v2 sets 25.03).
 #   LAB_SCRIPTS         A directory whose start-db.sh and other scripts replace the lab's. Use dist/images in a clone of
-#                       Kube-OVN that is checked out at LAB_RELEASE.
-#   LAB_BASE            The base image for those scripts. It needs ovn-ctl, GNU coreutils, grep, sed, OVN_DBDIR=/etc/ovn,
-#                       and /usr/share/openvswitch/local-config.ovsschema (from ovsdb/ in the OVS sources).
+#                       Kube-OVN that is checked out at LAB_RELEASE. The leader checker is still the lab's.
+#   LAB_BASE            The base of the offline image (default: Debian's OVN). For LAB_SCRIPTS, it also needs ovn-ctl,
+#                       python3, GNU coreutils, grep and sed.
 set -euo pipefail
 absolute() { [[ -z $1 || $1 = /* ]] && echo "$1" || echo "$PWD/$1"; }
 CHART=${LAB_CHART:-v1} VALUES=$(absolute "${LAB_VALUES:-}") LOCAL_IMAGE=${LAB_IMAGE:-}
@@ -168,20 +168,34 @@ ready() {
   docker images -q "${NODE_IMAGE:-kindest/node}" | grep . >/dev/null
 }
 
-build_image() {
-  local base=${LAB_BASE:-kind.local/ovn:trixie-2} context=$DIR/image
-  if [ -z "$KUBERNETES" ] && [ -z "${LAB_BASE:-}" ]; then
-    base=ovnswap.local/ovn-base:trixie
-    has_image $base || quiet docker build -t $base -f ci/kind/image/base.Dockerfile ci/kind/image
+ensure_base_image() { # Print the name of the offline image's base, and build that image if it is missing.
+  if [ -n "${LAB_BASE:-}" ]; then
+    echo "$LAB_BASE"
+  elif [ -z "$KUBERNETES" ]; then
+    has_image ovnswap.local/ovn-base:trixie || quiet docker build -t ovnswap.local/ovn-base:trixie -f ci/kind/image/base.Dockerfile ci/kind/image
+    echo ovnswap.local/ovn-base:trixie
+  elif [ -n "$SCRIPTS" ]; then
+    quiet ci/kind/packages.sh ovn-ctl
+    echo kind.local/ovn-ctl:trixie
+  else
+    echo kind.local/ovn:trixie-2
   fi
+}
+
+build_image() {
+  local base context=$DIR/image
+  base=$(ensure_base_image)
   say "building the offline image for $RELEASE"
   rm -rf "$context"
-  mkdir -p "$context"
-  cp ci/kind/image/*.sh ci/kind/image/Dockerfile "$context/"
-  [ -z "$SCRIPTS" ] || cp "$SCRIPTS"/*.sh "$context/"
+  cp -r ci/kind/image "$context"
   "$PYTHON" ci/kind/release_rules.py "$RELEASE" >"$context/profile.sh"
   cp "$DIR/kubectl" "$context/kubectl"
   quiet docker build --build-arg "BASE=$base" -t "$IMAGE" "$context"
+  if [ -n "$SCRIPTS" ]; then
+    mkdir "$context/scripts"
+    find "$SCRIPTS/" -maxdepth 1 \( -name '*.sh' -o -name '*.py' \) -exec cp -t "$context/scripts" {} +
+    quiet docker build --build-arg "BASE=$IMAGE" -t "$IMAGE" -f "$context/scripts.Dockerfile" "$context"
+  fi
   rm -rf "$context"
 }
 
@@ -322,6 +336,7 @@ install_lab() {
   local version
   build_image
   load_image
+  select_raft_mode
   version=$(kc version -o json | sed -n '/serverVersion/,$p' | sed -nE 's/.*"gitVersion": "v([0-9]+\.[0-9]+).*/\1/p')
   "$PYTHON" ci/kind/manifests.py --image "$IMAGE" --release "$RELEASE" --kubernetes "$version" --node-ips "$(node_ips)" \
     --namespace "$NAMESPACE" ${PLACEMENT:+--placement "$PLACEMENT"} ${TLS:+--ssl} \
@@ -335,6 +350,14 @@ install_lab() {
     rm -rf "$DIR/tls"
   fi
   quiet kc apply -f "$DIR/manifests.json"
+}
+
+# Since v1.17, a new installation with one address runs standalone databases. An empty Raft header makes the start script
+# bootstrap a cluster instead, like the one that a user has after an upgrade or a removal.
+select_raft_mode() {
+  [ "$MEMBERS" = 1 ] || return 0
+  "$PYTHON" ci/kind/release_rules.py "$RELEASE" | grep -x SELECTS_MODE_BY_FILES=1 >/dev/null || return 0
+  quiet docker exec "$(members)" sh -c 'mkdir -p /etc/origin/ovn && cd /etc/origin/ovn && touch ovnnb_db.hdr ovnsb_db.hdr'
 }
 
 # Create a CA and one certificate that all servers and clients share, as in Kube-OVN's kube-ovn-tls secret.

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Usage: ci/kind/packages.sh images RELEASE|python|network CLUSTER|stop
+# Usage: ci/kind/packages.sh images RELEASE|ovn-ctl|python|network CLUSTER|stop
 #
 # Build everything that kind needs from packages, so that no image registry is required.
 #
 #   images   Start Docker if necessary, and create whatever is missing: the kind binary, a node image with Kubernetes
 #            RELEASE (such as 1.20), a load balancer image and the base image of ovn-central.
 #            Requires root, apt-get and micromamba.
+#   ovn-ctl  Create the image kind.local/ovn-ctl:trixie, a base for the scripts in LAB_SCRIPTS. Run `images` first.
 #   python   Create the image kind.local/python:trixie, a base for ovnswap's Dockerfile. Run `images` first.
 #   network  Configure the pod network of CLUSTER. Run this again after a node restarts.
 #   stop     Stop the Docker daemon that `images` started.
@@ -148,6 +149,21 @@ images() {
   has_image "kind.local/node:$1" || node "$1"
 }
 
+# Kube-OVN's scripts call ovn-ctl and Python, and use options of the GNU tools that busybox lacks.
+ovn-ctl() {
+  ! has_image kind.local/ovn-ctl:trixie || return 0
+  [ -d "$ROOT" ] || die "$ROOT not found -> run ci/kind/packages.sh images RELEASE first"
+  SCRATCH=$(mktemp -d "$WORK/ovn-ctl.XXXXXX")
+  TOP=$SCRATCH/top
+  trap 'rm -rf "$SCRATCH"' EXIT
+  # shellcheck disable=SC2046
+  copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-appctl,ovn-nbctl,ovn-sbctl,ovn-northd} \
+    usr/bin/{flock,df,date,expr,install,stat,timeout,tr,grep,sed,python3} bin/bash \
+    $(cd "$ROOT" && echo usr/lib/python3.*/lib-dynload/_hashlib*.so)
+  (cd "$ROOT" && cp -r --parents usr/share/{ovn,openvswitch} usr/lib/python3.* etc/{passwd,group} "$TOP/")
+  import kind.local/ovn-ctl:trixie 'CMD ["/bin/sh"]'
+}
+
 # The image trusts the same certificate authorities as this machine, so that apt and pip can use the same mirrors.
 python() {
   local authorities=etc/ssl/certs/ca-certificates.crt
@@ -186,6 +202,6 @@ stop() {
 }
 
 case ${1:-}/$# in
-  images/2 | python/1 | network/2 | stop/1) "$@" ;;
+  images/2 | ovn-ctl/1 | python/1 | network/2 | stop/1) "$@" ;;
   *) sed -n '2,/^set/{/^set/!s/^# \{0,1\}//p}' "$0" >&2 && exit 2 ;;
 esac

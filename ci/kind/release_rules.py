@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Print a Kube-OVN release's rules as shell variables, for the lab's start script: ``release_rules.py v1.13.15``."""
+"""Print a Kube-OVN release's rules as shell variables, for the lab's start script: ``release_rules.py v1.17.6``."""
 
 import shlex
 import sys
@@ -7,6 +7,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
+from fake_kube.duplicate_members import DETECTIONS_BEFORE_KICK, STALE_MEMBER_TIMEOUT_MS
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
 
 
@@ -36,6 +37,16 @@ def variables(profile: KubeOvnProfile, election_ms: int = 5000) -> dict[str, str
         "CHECKER_PERIOD": f"{profile.checker_period:g}",
         "ALWAYS_COMPACTS": _flag(profile.always_compacts),
         "SAVES_JOINING_HEADER": _flag(profile.saves_joining_header),
+        "REJECTS_UNREADABLE_FILE": _flag(profile.rejects_unreadable_file),
+        "REBUILD_NEEDS_QUORUM": _flag(profile.rebuild_needs_quorum),
+        "KEEPS_EXIT_CODE": _flag(profile.keeps_exit_code),
+        "HEALTH_CHECKS_FILES": _flag(profile.health_checks_files),
+        "ACCEPTS_ZERO_TAIL": _flag(profile.accepts_zero_tail),
+        "HEALTH_ACCEPTS_STANDALONE": _flag(profile.health_accepts_standalone),
+        "SELECTS_MODE_BY_FILES": _flag(profile.selects_mode_by_files),
+        "KICKS_DUPLICATE_MEMBERS": _flag(profile.kicks_duplicate_members),
+        "STALE_MEMBER_TIMEOUT_MS": str(STALE_MEMBER_TIMEOUT_MS),
+        "DETECTIONS_BEFORE_KICK": str(DETECTIONS_BEFORE_KICK),
         "ELECTION_MS": str(election_ms),
     }
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from ci.kind import manifests
-from fake_kube.kube_ovn import CENTRAL, CONTROLLER, OVS_DAEMONSET
+from fake_kube.kube_ovn import CENTRAL, CONTROLLER, OVS_DAEMONSET, workloads
 from fake_kube.profile import kube_ovn_profile
 
 IPS = "10.0.0.3,10.0.0.4,10.0.0.5"
@@ -35,6 +35,18 @@ def test_ovn_central_runs_start_script_with_host_path_volume() -> None:
     paths = {volume["hostPath"]["path"]: volume["name"] for volume in spec["volumes"] if "hostPath" in volume}
     mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
     assert mounts[paths["/etc/origin/ovn"]] == "/etc/ovn"
+
+
+@pytest.mark.parametrize("release", ["v1.15.39", "v1.16.18", "v1.16.24", "v1.17.6"])
+def test_ovn_central_has_probes_environment_and_placement_of_model(release: str) -> None:
+    lab = workload_specs(release, minor=34)[CENTRAL]
+    model = workloads(kube_ovn_profile(release), 3, IPS)[0]["spec"]
+    assert (lab["replicas"], lab["strategy"]) == (model["replicas"], model["strategy"])
+    lab_pod, model_pod = lab["template"]["spec"], model["template"]["spec"]
+    for key in ("affinity", "nodeSelector", "terminationGracePeriodSeconds"):
+        assert lab_pod[key] == model_pod[key], key
+    for key in ("command", "env", "readinessProbe", "livenessProbe"):
+        assert lab_pod["containers"][0][key] == model_pod["containers"][0][key], key
 
 
 @pytest.mark.parametrize("placement", ["selector", "affinity"])

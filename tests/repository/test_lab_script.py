@@ -1,8 +1,10 @@
 """Tests for the parts of ``ci/lab.sh`` that work without Docker: the kind configuration and the error handling."""
 
+import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -142,3 +144,20 @@ def test_progress_message_names_pods_that_are_not_ready() -> None:
     script = f'kc() {{ echo "{pods}"; }}\n{function[0]}\ndescribe_unready_pods'
     output = subprocess.check_output(["bash", "-c", script], text=True)
     assert re.findall(r"([\w-]+) \((\w+)\)", output) == [("cni-b", "CrashLoopBackOff"), ("ovs-d", "Running")]
+
+
+@pytest.mark.parametrize(
+    ("members", "release", "creates_headers"),
+    [("1", "v1.17.6", True), ("1", "v1.16.24", False), ("3", "v1.17.6", False)],
+)
+def test_single_member_gets_empty_raft_headers_if_it_would_be_standalone(
+    tmp_path: Path, members: str, release: str, creates_headers: bool
+) -> None:
+    """The function is run alone, because the rest of the installation needs a cluster."""
+    function = re.search(r"(?ms)^select_raft_mode\(\) \{$.*?^\}$", LAB.read_text(encoding="utf-8"))
+    stubs = 'members() { echo node; }; quiet() { "$@"; }; docker() { "${@:3}"; }'
+    script = f"{stubs}\n{function[0].replace('/etc/origin/ovn', str(tmp_path))}\nselect_raft_mode"
+    env = {"PATH": os.environ["PATH"], "PYTHON": sys.executable, "MEMBERS": members, "RELEASE": release}
+    subprocess.run(["bash", "-c", script], cwd=ROOT, env=env, check=True)
+    sizes = {path.name: path.stat().st_size for path in tmp_path.iterdir()}
+    assert sizes == ({"ovnnb_db.hdr": 0, "ovnsb_db.hdr": 0} if creates_headers else {})

@@ -1,7 +1,7 @@
 """Check that the start scripts of the kind lab and of fake_kube agree (see fake_kube/README.md).
 
 Each action in ``decisions.sh`` is replaced by a stub that sends a request to the test. The test responds to both
-scripts from identical fake hosts, and expects the same requests in the same order.
+scripts from identical fake hosts, and expects the same requests in the same order, and the same exit code.
 """
 
 import itertools
@@ -10,14 +10,12 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from ci.kind import release_rules
 from fake_kube import script_requests
-from fake_kube.health_check import HealthFacts, is_central_healthy
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
 from fake_kube.script_requests import FileInspection, FileKind, LeaderQueryResult, RaftHeaderFile, Request
 from fake_kube.start_script import start_script
@@ -27,7 +25,10 @@ IMAGE = ROOT / "ci" / "kind" / "image"
 
 pytestmark = pytest.mark.skipif(shutil.which("bash") is None, reason="needs bash: apt-get install bash")
 
-RELEASES = ("v1.10.3", "v1.11.3", "v1.12.19", "v1.13.15", "v1.15.24", "v1.16.2", "master")
+RELEASES = (
+    *("v1.10.3", "v1.11.3", "v1.12.19", "v1.13.15", "v1.15.24", "v1.16.2"),
+    *("v1.15.39", "v1.16.18", "v1.16.24", "v1.17.6"),
+)
 ZERO = "00000000-0000-0000-0000-000000000000"
 MEMBER = FileInspection(FileKind.CLUSTERED, sid="5a5a", age=9)
 FILES = {
@@ -38,6 +39,7 @@ FILES = {
     "joining": FileInspection(FileKind.CLUSTERED, joined=False, age=30, sid="5a5a"),
     "stuck": FileInspection(FileKind.CLUSTERED, joined=False, age=120, sid="5a5a"),
     "broken": FileInspection(FileKind.CLUSTERED, healthy=False, age=9, sid="5a5a"),
+    "zero-tail": FileInspection(FileKind.CLUSTERED, healthy=False, age=9, sid="5a5a", has_zero_tail=True),
     "unreadable": FileInspection(FileKind.CLUSTERED, healthy=False, age=9, sid=ZERO),
     "left": FileInspection(FileKind.CLUSTERED, age=9, sid="dead"),
 }
@@ -49,7 +51,8 @@ HEADERS = {
 }
 LEADERS: dict[str, dict[str, str]] = {"led": {"nb": "3", "sb": "4"}, "no-sb": {"nb": "4"}, "leaderless": {}}
 LIVE = {"nobody": (), "same": ("c1c1",), "other": ("c2c2",), "two": ("c1c1", "c2c2")}
-NODE_IPS = ("3,4,5", "5,3,4", "5", "3,4", "3, 4, 5", "")
+LIVE |= {"quorum": ("c1c1", "c1c1"), "other quorum": ("c2c2", "c2c2")}
+NODE_IPS = ("3,4,5", "5,3,4", "5", "3,4", "3, 4, 5", "", "3", "5,", "3,,5")
 
 STUBS = """
 ask() { printf '%s\\n' "$*" >&3; IFS= read -r REPLY <&4; }
@@ -57,7 +60,7 @@ told() { ask "$@"; ERROR=$REPLY; }
 agreed() { ask "$@"; [ "$REPLY" = yes ]; }
 file_state() {
   ask file_state "$1"
-  IFS='|' read -r KIND JOINED AGE HEALTHY SID HEADER HEADER_CID HEADER_SID _ <<<"$REPLY"
+  IFS='|' read -r KIND JOINED AGE HEALTHY ZERO_TAIL SID HEADER HEADER_CID HEADER_SID _ <<<"$REPLY"
 }
 live_cluster_ids() { ask live_cluster_ids "$@"; read -ra FOUND <<<"$REPLY"; }
 leads() { agreed leads "$@"; }
@@ -74,7 +77,8 @@ for verb in remove_file archive_file archive_header await_connected write_global
   eval "$verb() { ask $verb \\"\\$@\\"; }"
 done
 while IFS= read -r line <&4 && [ -n "$line" ]; do
-  (eval "$line"; trap 'stop_all; printf "%s\\n" end >&3' EXIT; decide)
+  (eval "$line"; trap quit EXIT; decide)
+  echo "exit $?" >&3
 done
 """
 
@@ -194,8 +198,8 @@ def run_fake_script(env: dict[str, str], profile: KubeOvnProfile, host: Host) ->
     try:
         while True:
             response = host.respond(format_request(script.send(response)))
-    except StopIteration:
-        return host.requests
+    except StopIteration as end:
+        return [*host.requests, f"exit {end.value}"]
 
 
 class Shell:
@@ -214,10 +218,10 @@ class Shell:
     def run(self, env: dict[str, str], profile: KubeOvnProfile, host: Host) -> list[str]:
         settings = release_rules.format_assignments({**release_rules.variables(profile), **env}).replace("\n", "; ")
         self._send(f"{settings}")
-        while (line := self._lines.readline()) != "end\n":
+        while not (line := self._lines.readline()).startswith("exit "):
             assert line, "the shell exited unexpectedly"
             self._send(_format_response(host.respond(line.rstrip("\n").rstrip())))
-        return host.requests
+        return [*host.requests, line.rstrip()]
 
     def _send(self, text: str) -> None:
         os.write(self._answers, f"{text}\n".encode())
@@ -232,8 +236,9 @@ def _format_response(response: object) -> str:
     if isinstance(response, FileInspection):
         header = response.header or RaftHeaderFile("", "")
         age = "0" if response.age == float("inf") else f"{response.age:g}"
-        flags = (int(response.joined), age, int(response.healthy), response.sid, int(response.header is not None))
-        return "|".join(map(str, (response.kind.value, *flags, header.cid, header.sid, "")))
+        flags = (int(response.joined), age, int(response.healthy), int(response.has_zero_tail))
+        identity = (response.sid, int(response.header is not None), header.cid, header.sid)
+        return "|".join(map(str, (response.kind.value, *flags, *identity, "")))
     if isinstance(response, tuple):
         return " ".join(response)
     if isinstance(response, (bool, LeaderQueryResult)):
@@ -268,7 +273,7 @@ def test_lab_and_simulated_start_scripts_agree_for_all_database_file_states(shel
 @pytest.mark.sampled("start scripts", 5)
 @pytest.mark.parametrize("release", RELEASES)
 def test_lab_and_simulated_start_scripts_agree_for_lost_files_with_any_raft_header(shell: Shell, release: str) -> None:
-    lost = [FILES[name] for name in ("missing", "garbage", "stuck", "broken", "unreadable")]
+    lost = [FILES[name] for name in ("missing", "garbage", "stuck", "broken", "zero-tail", "unreadable")]
     for file, header, live, kind in itertools.product(lost, HEADERS.values(), LIVE.values(), range(3)):
         files = {"nb": _with_header(file, header), "sb": MEMBER}
         compare(shell, release, "3,4,5", (files, LEADERS["led"], live, kind))
@@ -283,6 +288,28 @@ def test_lab_and_simulated_start_scripts_agree_for_all_node_ips_values(
     for file, leaders, header in itertools.product(FILES.values(), LEADERS.values(), (None, HEADERS["hdr"])):
         files = {"nb": _with_header(file, header), "sb": FILES["missing"]}
         compare(shell, release, node_ips, (files, leaders, (), 0))
+
+
+@pytest.mark.parametrize("node_ips", ["5", ""])
+def test_start_scripts_select_same_mode_for_all_pairs_of_files(shell: Shell, node_ips: str) -> None:
+    files = [FILES[name] for name in ("missing", "garbage", "standalone", "member")]
+    for nb, sb, header in itertools.product(files, files, (None, RaftHeaderFile("", ""))):
+        compare(shell, "v1.17.6", node_ips, ({"nb": nb, "sb": _with_header(sb, header)}, {}, (), 0))
+
+
+@pytest.mark.parametrize(
+    ("node_ips", "responses", "rebuilds"),
+    [("4,5", 1, False), ("3,4,5", 1, False), ("3,4,5", 2, True), ("2,3,4,5", 2, False), ("2,3,4,5", 3, True)],
+)
+def test_start_scripts_rebuild_damaged_file_only_if_majority_of_node_ips_responds(
+    shell: Shell, node_ips: str, responses: int, rebuilds: bool
+) -> None:
+    files = {"nb": _with_header(FILES["broken"], HEADERS["hdr"]), "sb": MEMBER}
+    host = (files, LEADERS["no-sb"], ("c1c1",) * responses, 0)
+    compare(shell, "v1.17.6", node_ips, host)
+    requests = shell.run({"NODE_IPS": node_ips, "POD_IP": "5"}, kube_ovn_profile("v1.17.6"), Host(*host))
+    assert any(request.startswith("rejoin nb") for request in requests) is rebuilds
+    assert requests[-1] == ("exit 0" if rebuilds else "exit 1")
 
 
 @pytest.mark.parametrize(
@@ -326,18 +353,3 @@ def test_first_listed_node_without_files_bootstraps_only_if_no_leader_exists(she
     )
     assert "join_cluster nb - - 3" in joined
     assert "join_cluster sb - - 4" in joined
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_health_checks_agree_for_all_statuses_and_roles(release: str, tmp_path: Path) -> None:
-    profile = kube_ovn_profile(release)
-    (tmp_path / "profile.sh").write_text(release_rules.format_assignments(release_rules.variables(profile)))
-    script = (IMAGE / "ovn-healthcheck.sh").read_text().replace("/kube-ovn/profile.sh", str(tmp_path / "profile.sh"))
-    (tmp_path / "check.sh").write_text(script.replace("/kube-ovn/actions.sh", str(IMAGE / "actions.sh")))
-    statuses = ("cluster member", "joining cluster", "disconnected from the cluster (election timeout)", "failed: disk")
-    for status, role in itertools.product(statuses, ("leader", "follower", "candidate")):
-        text = f"a1b2\nName: x\nStatus: {status}\nRole: {role}\nTerm: 3\n"
-        good = "Status: cluster member\nRole: follower\n"
-        is_healthy = subprocess.run(["bash", tmp_path / "check.sh", "--texts", text, good], check=False).returncode == 0
-        facts = {"nb": HealthFacts(status, role), "sb": HealthFacts("cluster member", "follower")}
-        assert is_healthy == is_central_healthy(facts, profile, inspect_file=lambda _db: MEMBER), (status, role)

@@ -1,9 +1,8 @@
 # The side effects of the start script: manage the database files, start the local servers and query the other servers.
 # A function that can fail sets ERROR to the error message, or to an empty string on success.
-#
-# The image has only upstream ovsdb-tool. Kube-OVN's build adds join-cluster --sid, rejoin-cluster, db-raft-header and
-# fix-cluster. The lab emulates the first three, and treats fix-cluster as always failing.
 # shellcheck shell=bash
+
+. /kube-ovn/raft-files.sh
 
 RUN=/var/run/ovn
 LOG=/var/log/ovn
@@ -34,13 +33,14 @@ try_command() { # try_command COMMAND...: if the command fails, set ERROR to its
 
 # -- files -------------------------------------------------------------------------------------------------------------
 
-file_state() { # file_state DB: sets KIND JOINED AGE HEALTHY SID HEADER HEADER_CID HEADER_SID
+file_state() { # file_state DB: sets KIND JOINED AGE HEALTHY ZERO_TAIL SID HEADER HEADER_CID HEADER_SID
   local path check_output
   path=$(file "$1")
-  KIND=clustered JOINED=1 AGE=0 HEALTHY=1 SID='' HEADER=0 HEADER_CID='' HEADER_SID=''
+  KIND=clustered JOINED=1 AGE=0 HEALTHY=1 ZERO_TAIL=0 SID='' HEADER=0 HEADER_CID='' HEADER_SID=''
   if [ -e "$(header "$1")" ]; then
     HEADER=1
-    read -r HEADER_CID HEADER_SID <"$(header "$1")"
+    HEADER_CID=$(read_header_field "$(header "$1")" cluster_id)
+    HEADER_SID=$(read_header_field "$(header "$1")" server_id)
   fi
   if [ ! -e "$path" ]; then
     KIND=missing
@@ -51,6 +51,9 @@ file_state() { # file_state DB: sets KIND JOINED AGE HEALTHY SID HEADER HEADER_C
   else
     check_output=$(ovsdb-tool check-cluster "$path" 2>&1) || HEALTHY=0
     [[ $check_output != *"has not joined the cluster"* ]] || JOINED=0
+    if [ $HEALTHY = 0 ] && has_zero_tail "$path"; then
+      ZERO_TAIL=1
+    fi
     AGE=$(age "$path")
     SID=$(ovsdb-tool db-sid "$path" 2>/dev/null)
   fi
@@ -98,21 +101,15 @@ join_cluster() { # join_cluster DB CID SID REMOTE...
   [ -n "$ERROR" ] || [ -z "$sid" ] || set_server_id "$(file "$db")" "$sid"
 }
 
-set_server_id() { # set_server_id FILE SID: a joining file has one record, which is the JSON header with its length and SHA-1
-  local body LC_ALL=C
-  body=$(tail -n +2 "$1" | sed "s/\"server_id\":\"[^\"]*\"/\"server_id\":\"$2\"/")
-  printf 'OVSDB CLUSTER %d %s\n%s\n' $((${#body} + 1)) "$(printf '%s\n' "$body" | sha1sum | cut -d' ' -f1)" "$body" >"$1.new"
-  mv -f "$1.new" "$1"
-}
-
 rejoin() { # rejoin DB REMOTE...
   local db=$1 cid sid
   shift
-  read -r cid sid <"$(header "$db")"
+  cid=$(read_header_field "$(header "$db")" cluster_id)
+  sid=$(read_header_field "$(header "$db")" server_id)
   join_cluster "$db" "$cid" "$sid" "$@"
 }
 
-fix_cluster() { return 1; } # Upstream ovsdb-tool has no fix-cluster command.
+fix_cluster() { remove_unreadable_end "$(file "$1")"; }
 
 # -- other servers -----------------------------------------------------------------------------------------------------
 
@@ -124,15 +121,14 @@ query_server() { # query_server IP DB COLUMN
 
 leads() { [[ $(query_server "$1" "$2" leader) == *'"leader":true'* ]]; } # leads IP DB: succeed if that server is the leader
 
-live_cluster_ids() { # live_cluster_ids DB IP...: set FOUND to the distinct cluster IDs that the servers report
-  local db=$1 ip text cid
+live_cluster_ids() { # live_cluster_ids DB IP...: set FOUND to the cluster ID of each server that reports one
+  local db=$1 ip text
   shift
   FOUND=()
   for ip; do
     text=$(query_server "$ip" "$db" cid)
     [[ $text =~ \"uuid\",\"([0-9a-f-]+)\" ]] || continue
-    cid=${BASH_REMATCH[1]}
-    [[ " ${FOUND[*]} " == *" $cid "* ]] || FOUND+=("$cid")
+    FOUND+=("${BASH_REMATCH[1]}")
   done
 }
 

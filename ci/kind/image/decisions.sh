@@ -6,16 +6,33 @@
 # shellcheck shell=bash
 
 DATABASES=(nb sb)
+declare -A SCHEMA=([nb]=OVN_Northbound [sb]=OVN_Southbound)
 LOOKUP_ATTEMPTS=7
 LOOKUP_PAUSE=10
 
-abort_start() { exit 1; } # The EXIT trap in start-db.sh changes the exit code to 0.
+abort_start() { exit 1; }
+
+abort_with() { say "$1" && abort_start; } # abort_with MESSAGE
+
+# The EXIT trap of the start script. Older releases exit with code 0 even after a failure.
+quit() {
+  local status=$?
+  stop_all
+  [ "$KEEPS_EXIT_CODE" = 1 ] || status=0
+  exit $status
+}
 
 is_usable_id() { [[ $1 == *[!0-]* ]]; } # Succeed if the ID is neither empty nor all zeros.
 
 abort_on_error() { [ -z "$ERROR" ] || { say "$ERROR" && abort_start; }; }
 
 has_complete_header() { [ "$HEADER" = 1 ] && is_usable_id "$HEADER_CID" && is_usable_id "$HEADER_SID"; }
+
+# Succeed if the file that file_state last inspected passes Kube-OVN's check, which fails for a server that has not joined.
+is_intact() {
+  [ "$KIND" = clustered ] && [ "$JOINED" = 1 ] || return 1
+  [ "$HEALTHY" = 1 ] || [[ $ACCEPTS_ZERO_TAIL = 1 && $ZERO_TAIL = 1 ]]
+}
 
 uses_tls() { [ "${ENABLE_SSL:-false}" != false ]; }
 
@@ -33,12 +50,36 @@ in_node_ips() { # in_node_ips NODE_IPS OWN
 decide() {
   local ips=${NODE_IPS:-} own=${DB_CLUSTER_ADDR:-${POD_IP:-}}
   [ "$GATE_STRIPS_SPACES" = 0 ] || ips=${ips//[[:space:]]/}
-  if [ -n "$ips" ]; then
+  if is_clustered_mode "$ips"; then
     clustered "$ips" "$own"
   else
+    NODE_IPS='' # The leader checker has no peers to query.
     standalone
   fi
   serve
+}
+
+# Succeed if the servers run as Raft members. In newer releases, the files decide this unless several addresses are listed.
+is_clustered_mode() { # is_clustered_mode NODE_IPS
+  local db has_raft_files=0 has_standalone_file=0
+  if [ "$SELECTS_MODE_BY_FILES" = 0 ]; then
+    [ -n "$1" ]
+    return
+  fi
+  [[ -z $1 || ",$1," != *,,* ]] || abort_with "ERROR! NODE_IPS contains an empty address: $1"
+  [[ $1 != *,* ]] || return 0
+  for db in "${DATABASES[@]}"; do
+    file_state "$db"
+    case $KIND in
+      garbage) abort_with "ERROR! cannot determine the storage model of /etc/ovn/ovn${db}_db.db" ;;
+      clustered) has_raft_files=1 ;;
+      standalone) has_standalone_file=1 ;;
+    esac
+    [ "$HEADER" = 0 ] || has_raft_files=1
+  done
+  [ $has_raft_files = 1 ] || return 1
+  [ $has_standalone_file = 0 ] || abort_with "ERROR! NB/SB have mixed storage models; explicit recovery is required"
+  [ -n "$1" ] || abort_with "ERROR! existing Raft data requires its Raft addresses or explicit migration to standalone"
 }
 
 clustered() { # clustered NODE_IPS OWN
@@ -91,7 +132,9 @@ standalone() {
   local db
   for db in "${DATABASES[@]}"; do
     create_standalone "$db"
+    abort_on_error
     start_server "$db" ''
+    abort_on_error
   done
   start_northd
 }
@@ -158,6 +201,9 @@ pre_start() { # pre_start DB OTHER...
     say "failed to get sid from db file /etc/ovn/ovn${db}_db.db"
     abort_start
   fi
+  if [ "$KIND" = garbage ] && [ "$REJECTS_UNREADABLE_FILE" = 1 ]; then
+    abort_with "ERROR! cannot read database identity from /etc/ovn/ovn${db}_db.db; preserve it for explicit recovery"
+  fi
   if [ "$KIND" = garbage ] && [ "$REPLACES_UNREADABLE_FILE" = 1 ]; then
     say "ovn db file /etc/ovn/ovn${db}_db.db is corrupted"
     archive_file "$db"
@@ -165,9 +211,13 @@ pre_start() { # pre_start DB OTHER...
   fi
   if [ $missing = 1 ]; then
     [ "$HEADER" = 0 ] || [ "$GENERATION" = no_header ] || restore_from_header "$db" "$@"
-  elif [ "$KIND" = clustered ] && [ "$JOINED" = 0 ] && [ -n "$PURGE_UNJOINED" ]; then
+  elif [ "$KIND" != clustered ] || is_intact; then
+    return 0
+  elif [ "$JOINED" = 0 ] && [ -n "$PURGE_UNJOINED" ]; then
     purge "$db"
-  elif [ "$KIND" = clustered ] && [[ $JOINED = 0 || $HEALTHY = 0 ]]; then
+  elif [ "$REBUILD_NEEDS_QUORUM" = 1 ]; then
+    rebuild_with_quorum "$db" "$@"
+  else
     repair "$db" "$@"
   fi
 }
@@ -207,17 +257,54 @@ repair() { # repair DB OTHER...
     abort_start
   fi
   if [ "$GENERATION" = live_cid ]; then
-    live_cluster_ids "$db" "$@"
-    if [ ${#FOUND[@]} != 1 ]; then
+    find_cluster_ids "$db" "$@"
+    if [ ${#CLUSTER_IDS[@]} != 1 ]; then
       say "failed to get live cluster ID for $db"
       abort_start
     fi
-    cid=${FOUND[0]}
+    cid=${CLUSTER_IDS[0]}
   fi
   [ $# -gt 0 ] || return 0
   join_cluster "$db" "$cid" "$SID" "$@"
   [ -z "$ERROR" ] || abort_start
   [ "$GENERATION" != live_cid ] || [ "$HEADER" = 0 ] || archive_header "$db"
+}
+
+# Replace a damaged file with a joining file that has the saved IDs, or exit and keep the file. The required number of
+# responses depends on the length of NODE_IPS, and not on the Raft configuration.
+rebuild_with_quorum() { # rebuild_with_quorum DB OTHER...
+  local db=$1 path=/etc/ovn/ovn${1}_db
+  shift
+  local required=$((($# + 1) / 2 + 1))
+  if [ "$HEADER" = 0 ] || [ $# = 0 ]; then
+    abort_with "cannot rebuild ${SCHEMA[$db]} from missing raft header or peer addresses"
+  fi
+  has_complete_header || abort_with "raft header $path.hdr has an invalid cluster or server ID"
+  find_cluster_ids "$db" "$@"
+  if [ ${#CLUSTER_IDS[@]} -gt 1 ]; then
+    say "conflicting live cluster IDs ${CLUSTER_IDS[0]} and ${CLUSTER_IDS[1]} for $db"
+  elif [ ${#FOUND[@]} -gt 0 ] && [ ${#FOUND[@]} -lt $required ]; then
+    say "only ${#FOUND[@]} of $required required $db peers are reachable"
+  fi
+  if [ ${#CLUSTER_IDS[@]} != 1 ] || [ ${#FOUND[@]} -lt $required ]; then
+    abort_with "no consistent live $db quorum is reachable; keeping $path.db unchanged"
+  fi
+  if [ "$HEADER_CID" != "${CLUSTER_IDS[0]}" ]; then
+    abort_with "raft header cluster ID $HEADER_CID does not match live cluster ID ${CLUSTER_IDS[0]}"
+  fi
+  rejoin "$db" "$@"
+  abort_on_error
+  say "rebuilt ${SCHEMA[$db]} with server ID $HEADER_SID; waiting for Raft synchronization"
+}
+
+# Query the peers. Set FOUND to the cluster ID in each response, and CLUSTER_IDS to the distinct ones.
+find_cluster_ids() { # find_cluster_ids DB OTHER...
+  local cid
+  live_cluster_ids "$@"
+  CLUSTER_IDS=()
+  for cid in "${FOUND[@]}"; do
+    [[ " ${CLUSTER_IDS[*]} " == *" $cid "* ]] || CLUSTER_IDS+=("$cid")
+  done
 }
 
 # Try to re-create a missing database file from the saved header.
@@ -256,12 +343,12 @@ live_cluster_id() { # live_cluster_id DB OTHER...
   local attempt
   for ((attempt = 0; attempt < LOOKUP_ATTEMPTS; attempt++)); do
     [ $attempt = 0 ] || pause $LOOKUP_PAUSE
-    live_cluster_ids "$@"
-    if [ ${#FOUND[@]} -gt 1 ]; then
-      say "conflicting live cluster IDs ${FOUND[0]} and ${FOUND[1]} for $1"
+    find_cluster_ids "$@"
+    if [ ${#CLUSTER_IDS[@]} -gt 1 ]; then
+      say "conflicting live cluster IDs ${CLUSTER_IDS[0]} and ${CLUSTER_IDS[1]} for $1"
       abort_start
     fi
-    live=${FOUND[0]:-}
+    live=${CLUSTER_IDS[0]:-}
     [ -z "$live" ] || return 0
   done
 }

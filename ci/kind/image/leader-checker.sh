@@ -1,12 +1,14 @@
 #!/bin/bash
 # Emulate kube-ovn-leader-checker. Every few seconds, update this pod's leader labels and save the Raft headers.
 # In some releases, the checker of a leader also terminates the pod if it finds a second leader, or if the cluster has
-# fewer members than NODE_IPS lists. A server that is not running counts as a follower. If a server is frozen or northd
-# is not running, the poll does nothing.
+# fewer members than NODE_IPS lists. In newer releases, it kicks a stale member whose node has rejoined with a new ID.
+# A server that is not running counts as a follower. If a server is frozen or northd is not running, the poll does nothing.
 . /kube-ovn/profile.sh
 . /kube-ovn/actions.sh
 
+FATAL_EXIT_CODE=255
 declare -A STRIKES=([nb]=0 [sb]=0)
+declare -A STALE_MEMBER STALE_DETECTIONS
 LAST_LABELS=''
 
 print_leader_flag() { # print_leader_flag DB: print true or false, or fail if the server does not respond
@@ -48,7 +50,7 @@ save_header() { # save_header DB: save the cluster ID and server ID, so that the
     [ "$SAVES_JOINING_HEADER" = 1 ] || return 0
     cid=00000000-0000-0000-0000-000000000000
   fi
-  echo "$cid $sid" >"$(header "$1").new"
+  format_header "${SCHEMA[$1]}" "$cid" "$sid" >"$(header "$1").new"
   mv -f "$(header "$1").new" "$(header "$1")"
 }
 
@@ -68,7 +70,7 @@ check_leader() { # check_leader DB: run the duplicate leader check and the integ
     fi
     if [ "${STRIKES[$1]}" -ge "$DUPLICATE_STRIKES" ]; then
       say "$1: multiple leaders, also ${others[*]}"
-      exit 1
+      exit $FATAL_EXIT_CODE
     fi
   fi
   if [ "$INTEGRITY_CHECK" = 1 ]; then
@@ -76,9 +78,54 @@ check_leader() { # check_leader DB: run the duplicate leader check and the integ
     if [ "$servers" -lt ${#items[@]} ]; then
       say "$1: $servers servers, ${#items[@]} in NODE_IPS"
       remove_file "$1"
-      exit 1
+      exit $FATAL_EXIT_CODE
     fi
   fi
+  [ "$KICKS_DUPLICATE_MEMBERS" = 0 ] || kick_stale_duplicate "$1"
+}
+
+# Read a leader's cluster/status. Print the ID and address of an unresponsive member that shares its address with exactly
+# one other member, if that member is responsive and has caught up. Print nothing during a membership change or without
+# a responsive quorum.
+find_stale_duplicate() {
+  awk -v timeout="$STALE_MEMBER_TIMEOUT_MS" '
+    function number_after(label) { return substr($0, index($0, label) + length(label)) + 0 }
+    $0 == "Status: cluster member" { is_member = 1 }
+    $0 == "Role: leader" { is_leader = 1 }
+    /^(Adding|Removing) server |\((adding|removing)/ { is_changing = 1 }
+    /^ +[0-9a-f]+ \([0-9a-f]+ at / {
+      sid[++members] = $1
+      address[members] = substr($4, 1, length($4) - 1)
+      match_index[members] = number_after("match_index=")
+      is_responsive[members] = /\(self\)/ || (/last msg / && number_after("last msg ") < timeout)
+      responsive += is_responsive[members]
+      members_at[address[members]]++
+    }
+    END {
+      if (!is_member || !is_leader || is_changing || 2 * responsive <= members) exit
+      for (stale = 1; stale <= members; stale++) {
+        if (is_responsive[stale] || members_at[address[stale]] != 2) continue
+        for (other = 1; other <= members; other++) {
+          has_caught_up = match_index[other] > 0 && match_index[other] >= match_index[stale]
+          if (address[other] == address[stale] && is_responsive[other] && has_caught_up) {
+            print sid[stale], address[stale]
+            exit
+          }
+        }
+      }
+    }'
+}
+
+kick_stale_duplicate() { # kick_stale_duplicate DB: kick a stale member that several consecutive polls have found
+  local stale sid address
+  stale=$(ovs-appctl -T 5 -t "$(control "$1")" cluster/status "${SCHEMA[$1]}" 2>/dev/null | find_stale_duplicate)
+  read -r sid address <<<"$stale"
+  [ "$sid" = "${STALE_MEMBER[$1]:-}" ] || STALE_DETECTIONS[$1]=0
+  STALE_MEMBER[$1]=$sid
+  [ -n "$sid" ] && ((++STALE_DETECTIONS[$1] >= DETECTIONS_BEFORE_KICK)) || return 0
+  ovs-appctl -T 5 -t "$(control "$1")" cluster/kick "${SCHEMA[$1]}" "$sid" >/dev/null 2>&1 || return 0
+  say "kicked stale duplicate $1 member $sid at $address"
+  STALE_DETECTIONS[$1]=0
 }
 
 compact() {

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from ci.kind import release_rules
+from ci.pinned import V1_17_6
 from fake_kube.profile import kube_ovn_profile
 from harness.cluster import DATABASES, ClusterView, Database, Report, health, raft_status
 from harness.procedures.steps.raft import Remove
@@ -58,7 +59,7 @@ class Node:
                 text = text.replace(inside, f"{self.directory}/{outside}")
             (self.directory / "image" / path.name).write_text(text, encoding="utf-8")
             (self.directory / "image" / path.name).chmod(0o755)
-        rules = release_rules.variables(kube_ovn_profile("v1.13.15"), election_ms=1000)
+        rules = release_rules.variables(kube_ovn_profile(V1_17_6.kube_ovn), election_ms=1000)
         (self.directory / "image" / "profile.sh").write_text(release_rules.format_assignments(rules), encoding="utf-8")
         env = {"NODE_IPS": node_ips, "POD_IP": self.address, "ENABLE_SSL": "true" if keys else "false"}
         with (self.directory / "out").open("wb") as out:
