@@ -158,7 +158,7 @@ ovn-ctl() {
   trap 'rm -rf "$SCRATCH"' EXIT
   # shellcheck disable=SC2046
   copy_programs usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-appctl,ovn-nbctl,ovn-sbctl,ovn-northd} \
-    usr/bin/{flock,df,date,expr,install,stat,timeout,tr,grep,sed,python3} bin/bash \
+    usr/bin/{flock,df,date,expr,install,nice,stat,timeout,tr,grep,sed,python3} bin/bash \
     $(cd "$ROOT" && echo usr/lib/python3.*/lib-dynload/_hashlib*.so)
   (cd "$ROOT" && cp -r --parents usr/share/{ovn,openvswitch} usr/lib/python3.* etc/{passwd,group} "$TOP/")
   import kind.local/ovn-ctl:trixie 'CMD ["/bin/sh"]'

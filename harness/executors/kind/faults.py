@@ -176,7 +176,7 @@ class KindFaults:
                 raise BadInput(f"fault {kind.value} cannot be injected on a single node")
 
     def _truncate(self, node: str, database: Database) -> bool:
-        """Cut off the end of the file's last record, unless that record is the Raft header."""
+        """Truncate the file within its last record, unless that record is the Raft header."""
         file = f"{self._directory}/{database.file}"
         has_log = f"""[ "$(grep -ac '^OVSDB CLUSTER ' {file})" -gt 1 ]"""
         # Create a new file, because a running server keeps writing to the file that it has open.
