@@ -192,6 +192,7 @@ class FailureCause(Enum):
     DISK_FULL = auto()
     TLS_MISSING = auto()
     ADDRESS_NOT_LISTED = auto()
+    MIXED_STORAGE = auto()
     DAMAGED_FILE = auto()
 
 
@@ -218,13 +219,16 @@ _PHRASES = {
     FailureCause.TLS_MISSING: re.compile(
         r"failed to load client certificates|must be configured to use SSL|SSL_use_\w+_file: .*No such file"
     ),
-    FailureCause.ADDRESS_NOT_LISTED: re.compile(r"not in env NODE_IPS"),
+    FailureCause.ADDRESS_NOT_LISTED: re.compile(r"not in env NODE_IPS|existing Raft data requires its Raft addresses"),
+    FailureCause.MIXED_STORAGE: re.compile(r"mixed storage models"),
     FailureCause.DAMAGED_FILE: re.compile(
         r"syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|"
-        r"Parsing raft header failed|failed to get sid|failed to get live cluster ID for "
+        r"Parsing raft header failed|failed to get sid|failed to get live cluster ID for |"
+        r"cannot read database identity from|cannot determine the storage model|refusing to replace the database|"
+        r"no consistent live |from missing raft header or peer addresses|has an invalid cluster or server ID"
     ),
 }
-_DATABASE = re.compile(r"ovn(nb|sb)_db\.db|cluster ID for (?:ovn)?(nb|sb)|cluster ID for OVN_(N|S)")
+_DATABASE = re.compile(r"ovn(nb|sb)_db\.(?:db|hdr)|cluster ID for (?:ovn)?(nb|sb)|(?:cluster ID for|rebuild) OVN_(N|S)")
 
 
 def find_start_failures(log: str) -> tuple[StartFailure, ...]:

@@ -26,9 +26,28 @@ _SHOW_LOG_DAMAGE_PATTERN = re.compile(
 )
 """Messages with which ovsdb-tool rejects a file's content. Its exit code is also 1 for I/O errors."""
 _NOT_JOINED = "cluster ID not yet known"
-_STANDALONE_MESSAGE = "not a clustered database"
+STANDALONE_MESSAGE = "not a clustered database"
 """The error of ``ovsdb-tool db-cid`` for a standalone file. A file in an unknown format gets another one."""
 _FILE_NOT_FOUND_MESSAGE = "open failed (No such file or directory)"
+
+ZERO_TAIL_EXIT_CODE = 3
+ZERO_TAIL = "the file ends in zeros, and its records are intact"
+
+INSPECT_FILE = rf"""inspect() {{
+  ovsdb-tool db-cid "$1" || return
+  ovsdb-tool show-log "$1" && return
+  code=$?
+  [ "$code" = 1 ] || return "$code"
+  offset=$(ovsdb-tool show-log "$1" 2>&1 >/dev/null | sed -n 's/.* at offset \([0-9]*\) in header line ""$/\1/p')
+  [ -n "$offset" ] && [ "$(tr -d '\000' <"$1" | wc -c)" -eq "$offset" ] && return {ZERO_TAIL_EXIT_CODE}
+  return 1
+}}
+"""
+"""Defines ``inspect FILE``, which prints the cluster ID and the log of FILE, and returns the exit code of ovsdb-tool.
+
+It returns :data:`ZERO_TAIL_EXIT_CODE` if only zeros follow the readable records, as they can after a power failure.
+Records contain no zero byte, so the other bytes must then all precede the error. node-files.sh has the same test.
+"""
 
 MAX_CHECK_ATTEMPTS = 3
 """How often a file must be rejected to count as damaged. A record that the server is writing appears truncated."""
@@ -82,7 +101,7 @@ def database_for_file(name: str) -> Database | None:
 
 def is_standalone(problem: FileProblem) -> bool:
     """Return whether the file was rejected because it is in standalone format. Its records were then not read."""
-    return problem.state is FileState.DAMAGED and _STANDALONE_MESSAGE in problem.error
+    return problem.state is FileState.DAMAGED and STANDALONE_MESSAGE in problem.error
 
 
 def _cut_at_gap(log: str) -> tuple[str, str]:
@@ -113,10 +132,12 @@ def parse_reading(
     if (code == 2 and _NOT_JOINED in error) or (code == 1 and cluster_id is None and _FILE_NOT_FOUND_MESSAGE in error):
         return []
     is_damaged = code == 1 and _SHOW_LOG_DAMAGE_PATTERN.search(errors) is not None
-    if code != 0 and not is_damaged:
+    if code not in (0, ZERO_TAIL_EXIT_CODE) and not is_damaged:
         detail = f"ovsdb-tool exited with code {code}" + (f": {error}" if error else "")
         return [FileProblem(name, FileState.UNREAD if code == 1 else failed, detail)]
     readings: list[FileReading] = [FileProblem(name, FileState.DAMAGED, error)] if is_damaged else []
+    if code == ZERO_TAIL_EXIT_CODE:
+        readings = [FileProblem(name, FileState.DAMAGED, ZERO_TAIL, is_zero_tail=True)]
     if not is_summary:
         output, gap = _cut_at_gap(output)
         if gap:

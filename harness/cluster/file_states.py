@@ -1,6 +1,6 @@
 """Types that state what is known about a node's database files, and from which source."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 
 
@@ -24,6 +24,8 @@ class FileProblem:
     name: str
     state: FileState
     error: str
+    is_zero_tail: bool = field(default=False, kw_only=True)
+    """Whether only zeros follow the last complete record. ovsdb-tool rejects such a file, but its data is intact."""
 
     def __str__(self) -> str:
         return f"{self.name or 'the database directory'}: {self.error}"

@@ -63,6 +63,9 @@ _NORMAL_START = re.compile(
         | (?:Upgrading\ database|Converting\ database\ schema).*
     )\.?
     | [A-Z_]+\ is\ set\ to.*
+    | Preserving\ existing\ Raft\ data;.*  # NODE_IPS has one address, and the node keeps its Raft cluster.
+    | \S+:\ validated\ Raft\ prefix\ through\ byte\ .*  # The file ends in zeros, which the server removes.
+    | rebuilding\ OVN_\w+\ from\ raft\ header\ .*  # The next line reports the result.
     | (?:local\ address|remote\ addresses):.*
     | (?:setting\ )?ovn\ \w+\ (?:global\ )?option\ version_compatibility\ .*
     | \[\{"uuid":.* | [\[\]{},]+ | "\w+":\ .*  # The result of ovsdb-tool transact, and the saved Raft header.
@@ -83,7 +86,8 @@ _TRANSIENT = re.compile(
     r"(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|failed to query leader info|"
     r"ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|"
     r"no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|"
-    r"from ephemeral to persistent|database needs upgrade|previous terminated container"
+    r"from ephemeral to persistent|database needs upgrade|previous terminated container|"
+    r"stuck in joining state|failed to stop northd during cleanup"
 )
 """Phrases that show a closed connection, an election, a stopping process, or a server that is starting or joining."""
 _RATE_LIMIT = re.compile(r"Dropped [0-9]+ log messages")
@@ -204,6 +208,57 @@ MEANINGS = (
         "a database file is damaged",
         "damaged-file",
     ),
+    (
+        (
+            "cannot read database identity from",
+            "cannot determine the storage model",
+            "refusing to replace the database",
+        ),
+        "a database file is unreadable, and the start script never replaces such a file",
+        "damaged-file",
+    ),
+    (
+        ("no consistent live ", " peers are reachable"),
+        "a database file is damaged, and too few other servers are running for the start script to rebuild it",
+        "damaged-file",
+    ),
+    (
+        (
+            "from missing raft header or peer addresses",
+            "has an invalid cluster or server ID",
+            "failed to create a clean",
+            "created no database file for",
+            "failed to preserve original database",
+            "failed to install rebuilt database",
+        ),
+        "a database file is damaged, and the start script failed to rebuild it",
+        "damaged-file",
+    ),
+    (
+        ("does not match live cluster ID",),
+        "the saved Raft header of a missing or damaged file belongs to another cluster",
+        "file-check-failed",
+    ),
+    (
+        ("waiting for Raft synchronization",),
+        "the start script has replaced a damaged file, and the server copies the data from the leader",
+        "file-check-failed",
+    ),
+    (
+        ("Raft log validation failed", "Raft validation failed"),
+        "the health check rejected a database file that is damaged, missing or still joining",
+        "file-check-failed",
+    ),
+    (
+        ("mixed storage models",),
+        "an ovn-central pod cannot start, because its node has both standalone and Raft files",
+        "standalone-database",
+    ),
+    (
+        ("NODE_IPS contains an empty address",),
+        "an ovn-central pod cannot start, because NODE_IPS has an empty entry",
+        "invalid-node-ips",
+    ),
     (("No space left on device",), "a disk was full", "disk-full"),
     (
         ("server left the cluster", "server has left the cluster", "not found in server list"),
@@ -211,7 +266,7 @@ MEANINGS = (
         "kicked-server",
     ),
     (
-        ("not in env NODE_IPS",),
+        ("not in env NODE_IPS", "existing Raft data requires its Raft addresses"),
         "an ovn-central pod cannot start, because its node's address is not in NODE_IPS",
         "not-in-node-ips",
     ),
@@ -239,6 +294,7 @@ MEANINGS = (
         "a server has lost its files, and its peers still use its old server ID",
         "GHOST",
     ),
+    (("failed to kick stale duplicate",), "the leader checker failed to kick a node's old server ID", "GHOST"),
     (("ovsdb-client: failed to connect to ",), "a database server is down or unresponsive", "ALIVE"),
     (
         (
@@ -260,7 +316,7 @@ MEANINGS = (
 _MAX_SEVERITY = {
     **dict.fromkeys(("LEADER", "ALIVE", "stale-client"), Severity.TRANSIENT),
     # A server also logs these while a member is repaired or kicked.
-    **dict.fromkeys(("GHOST", "kicked-server"), Severity.WARNING),
+    **dict.fromkeys(("GHOST", "kicked-server", "file-check-failed"), Severity.WARNING),
 }
 """The severity of the well-known lines that are not errors, by finding ID."""
 

@@ -19,6 +19,8 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.client_port_probes import PortProbe, PortState, add_missing_probes
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
+from harness.cluster.file_checks import FileReading
+from harness.cluster.file_states import FileProblem
 from harness.cluster.installation import Installation
 from harness.cluster.names import CONTROLLER
 from harness.cluster.runs.commands import CommandLog
@@ -311,10 +313,13 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):  # noqa: UP046
         machine = self._machine(node)
         if not machine.powered or self.kube.is_kubelet_stopped(node):
             return NodeFiles(node, None)
-        return NodeFiles(node, machine.file_names(), tuple(self._database_copies(machine)))
+        readings = list(self._read_database_files(machine))
+        copies = tuple(reading for reading in readings if isinstance(reading, DatabaseCopy))
+        problems = tuple(reading for reading in readings if isinstance(reading, FileProblem))
+        return NodeFiles(node, machine.file_names(), copies, problems)
 
-    def _database_copies(self, machine: Any) -> Iterator[DatabaseCopy]:
-        """Yield the Raft metadata of the machine's database files whose server has no leader or is not running."""
+    def _read_database_files(self, machine: Any) -> Iterator[FileReading]:
+        """Yield the Raft metadata and the damage of the machine's files whose server has no leader or is stopped."""
         raise NotImplementedError
 
     def _poll_objects(self) -> ObjectSnapshot:

@@ -58,20 +58,23 @@ class LogLine:
 
 
 _LOGGED = re.compile(
-    r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
-    r"^(?:ovn db file|conflicting live|failed to get live) |^Unreasonably long \d+ms |SSL routines:"
+    r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! |: Parsing raft |"
+    r"^(?:ovn db file|conflicting live|failed to get live) |^Unreasonably long \d+ms |SSL routines:|"
+    r"^(?:no consistent live|only \d+ of|cannot rebuild|raft header|rebuilt OVN_|failed to \w+) |validation failed"
 )
 
 _PHRASES = (re.escape(phrase) for phrases, _, _ in MEANINGS for phrase in phrases)
 _STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
 """Lines that ovn-ctl prints on every pod start."""
+_NOTES = r"^Preserving existing Raft data|: validated Raft prefix through byte "
+"""Lines with which the start script accepts the files that it has found."""
 _NO_SOCKET = r"\|unixctl\|WARN\|failed to connect to "
 """Matches the warning that ovn-appctl logs when it cannot connect to a server.
 
 The warning can be ignored, because ovn-appctl then prints an error that is recorded as that server's response.
 """
 _KNOWN_LINE = re.compile(
-    rf"{_STARTS}|{_NO_SOCKET}|"
+    rf"{_STARTS}|{_NOTES}|{_NO_SOCKET}|"
     rf"\|(?:INFO|DBG)\|(?!.*(?:leaving|removing) )|^I\d{{4}} .*\.go:\d+\]|{'|'.join(_PHRASES)}"
 )
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from fake_raft import Disk, Process
-from fake_raft.disk import EntryRecord, Header, Record
+from fake_raft.disk import EntryRecord, Header, Record, Tail
 from fake_raft.file import FileError, read, write
 from fake_raft.file_data import Json, Schema, compact_json, parse_marker, parse_snapshot_markers
 from fake_raft.file_loading import LoadResult, load
@@ -64,12 +64,18 @@ def minimal_schema(database: str) -> Schema:
     return Schema(json.dumps(text))
 
 
+TAIL_BYTES = frozendict(
+    {Tail.NONE: b"", Tail.ZEROS: bytes(512), Tail.PARTIAL_RECORD: b"OVSDB CLUSTER 90 " + b"0" * 40 + b'\n{"term"'}
+)
+"""The bytes that represent each kind of unreadable end of a database file."""
+
+
 def as_bytes(content: FileContent) -> bytes:
     """Return the bytes that a program would read from a file with this content."""
     if isinstance(content, bytes):
         return content
     if isinstance(content, Disk):
-        return write(content, minimal_schema(content.header.name))
+        return write(content, minimal_schema(content.header.name)) + TAIL_BYTES[content.tail]
     if isinstance(content, ControlSocket):
         return b""
     return "\n".join(content).encode() + b"\n"

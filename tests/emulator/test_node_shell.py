@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_16_24, V1_17_6
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
@@ -165,9 +165,10 @@ def test_database_file_keeps_identity_when_moved_and_restored(inside: CentralShe
     machine = inside.cluster.machines.find_by_name(inside.node)
     assert machine is not None
     disk = machine.disks[Database.SB]
-    assert inside.sh("mv /etc/ovn/ovnsb_db.db /tmp/; ls /etc/ovn").out == "ovnnb_db.db\n"
+    remaining = "ovnnb_db.db\novnnb_db.hdr\novnsb_db.hdr\n"
+    assert inside.sh("mv /etc/ovn/ovnsb_db.db /tmp/; ls /etc/ovn").out == remaining
     assert Database.SB not in machine.disks
-    assert inside.run("ls", "/etc/origin/ovn", node=inside.node).out == "ovnnb_db.db\n", (
+    assert inside.run("ls", "/etc/origin/ovn", node=inside.node).out == remaining, (
         "the node and the container share the directory"
     )
     assert inside.sh("mv /tmp/ovnsb_db.db /etc/ovn").code == 0
@@ -204,8 +205,8 @@ def test_bootstrap_command_of_recover_plan_creates_new_cluster(inside: CentralSh
     assert inside.run("mv", backup_path, "/etc/ovn/ovnsb_db.db").code == 0
 
 
-def test_standalone_copy_becomes_new_cluster_on_restart() -> None:
-    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_17_6))) as cluster:
+def test_standalone_copy_becomes_new_cluster_on_restart_before_v1_17() -> None:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_16_24))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         inside = CentralShell(cluster)
         machine = cluster.machines.require_machine(inside.node)

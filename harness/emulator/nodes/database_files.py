@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from fake_raft import Disk, StartRefused
-from fake_raft.disk import Header, NoteRecord
+from fake_raft.disk import Header, NoteRecord, Tail
 from fake_raft.file import scan_records
 from fake_raft.file_records import NO_EID
 from fake_raft.profile import Profile
@@ -18,6 +18,7 @@ from harness.cluster import Database
 from harness.cluster.backups.scripts import END_MESSAGE, END_RECORD
 from harness.shell.errors import Unknown
 from harness.shell.filesystem import (
+    TAIL_BYTES,
     FileContent,
     NoFile,
     as_bytes,
@@ -74,6 +75,16 @@ def find_invalid_record(disk: Disk, profile: Profile) -> str:
         except StartRefused as error:
             return str(error)
     return ""
+
+
+def find_tail_error(disk: Disk, path: str) -> str:
+    """Return ovsdb-tool's error for the unreadable end of the file at ``path``, or "" if it has none."""
+    if disk.tail is Tail.NONE:
+        return ""
+    offset = len(as_bytes(disk)) - len(TAIL_BYTES[disk.tail])
+    if disk.tail is Tail.ZEROS:
+        return f'syntax error: {path}: parse error at offset {offset} in header line ""'
+    return f"I/O error: {path}: error reading 90 bytes starting at offset {offset} (End of file)"
 
 
 def load_to_end_record(call: ProgramCall, path: str) -> int:

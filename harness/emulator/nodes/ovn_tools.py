@@ -25,6 +25,7 @@ from harness.emulator.nodes.database_files import (
     create_file,
     find_invalid_record,
     find_restore_error,
+    find_tail_error,
     load_to_end_record,
     read_content,
     show_log,
@@ -514,6 +515,8 @@ class OvnTools:
                 return call.fail(f"ovsdb error: {path}: unexpected file format")
             if error := find_invalid_record(disk, self._machine.world.profile):
                 return call.fail(f"{path}: {error}")
+            if error := find_tail_error(disk, path):
+                return call.fail(error)
             disks.append(disk)
         if all(disk.empty for disk in disks):
             return call.fail("all logs are empty")
@@ -542,7 +545,10 @@ class OvnTools:
         return 0
 
     def _load_disk(self, call: ProgramCall, path: str) -> Disk:
-        disk = as_disk(read_content(call, path))
+        content = read_content(call, path)
+        disk = as_disk(content)
+        if disk is None and parse_standalone(content) is None:
+            raise NoFile(f"ovsdb error: {path}: unexpected file format")
         if disk is None:
             raise NoFile(f"{path}: not a clustered database")
         return disk
@@ -555,7 +561,8 @@ class OvnTools:
             return call.fail(f"{path}: cluster ID not yet known", 2)
         if verb == "show-log":
             call.write(show_log(as_bytes(disk)))
-            return 0
+            error = find_tail_error(disk, path)
+            return call.fail(error) if error else 0
         values = {
             "db-name": disk.header.name,
             "db-sid": disk.sid,

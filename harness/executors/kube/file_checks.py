@@ -12,6 +12,7 @@ from dataclasses import replace
 from harness.cluster import ClusterView, Database
 from harness.cluster.evidence import Symptom, SymptomKind
 from harness.cluster.file_checks import (
+    INSPECT_FILE,
     MAX_CHECK_ATTEMPTS,
     NO_RECORDS_MESSAGE,
     FileReading,
@@ -28,6 +29,7 @@ from harness.executors.kube.pod_exec import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCR
 READ_FILES_SCRIPT = (
     FREE_MEMORY_SCRIPT
     + LIMIT_MEMORY_SCRIPT
+    + INSPECT_FILE
     + r"""cd "$1" || exit
 shift
 fields=' (server_id|prev_(term|index|servers)|term|index|servers|commit_index): .*| note: "left"| [0-9]{4}-[0-9: -]{14}'
@@ -37,7 +39,7 @@ for name in "$@"; do
   echo "== $name"
   echo "== $name" >&2
   {
-    ovsdb-tool db-cid "$file" && ovsdb-tool show-log "$file"
+    inspect "$file"
     printf '\nexit %s\n' "$?"
   } | grep -aoE "^($fields|[0-9a-f-]{36}\$|exit [0-9]+\$)" || exit
 done
@@ -46,7 +48,10 @@ done
 
 _CHECK_SCRIPT = f"""{FREE_MEMORY_SCRIPT}{LIMIT_MEMORY_SCRIPT}checksum=$(sha256sum "$1/$2" 2>/dev/null | cut -c -64)
 if [ -z "$checksum" ] || [ "$checksum" != "${{3:-}}" ]; then
-  ovsdb-tool check-cluster "$1/$2" >/dev/null || exit
+  ovsdb-tool check-cluster "$1/$2" >/dev/null || {{
+    code=$?
+    [ "$code" = 1 ] && python3 /kube-ovn/ovn-db-check.py "$1/$2" >/dev/null 2>&1 || exit "$code"
+  }}
 fi
 echo "$checksum"
 """
@@ -55,6 +60,8 @@ CHECK_FILE_SCRIPT = f'flock -w 1200 -E 75 "$1" sh -c {shlex.quote(_CHECK_SCRIPT)
 
 ``$3`` is the checksum from an earlier check. If the file still has that checksum, it is not loaded again. Checks
 of one directory run one at a time, because each of them may use most of the free memory.
+
+Only the releases that start from a file that ends in zeros have ovn-db-check.py, which accepts exactly those files.
 """
 
 

@@ -17,13 +17,21 @@ from pathlib import Path
 from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
-from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
+from harness.cluster import DATABASES, Database, Report, raft_status
 from harness.cluster.backups.scripts import CONVERT, LOAD, STAGE, TIMER_OPTION, TRANSACT
 from harness.cluster.client_port_probes import ATTEMPT_TIMEOUTS, TIMED_OUT
-from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
+from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.failed_queries import report_error
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
-from harness.cluster.file_checks import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
+from harness.cluster.file_checks import (
+    INSPECT_FILE,
+    MAX_CHECK_ATTEMPTS,
+    NO_RECORDS_MESSAGE,
+    FileReading,
+    parse_reading,
+    reports_damage,
+)
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.runs.recording import RecordedMessage
@@ -296,16 +304,22 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         servers = log.servers if log is not None else {}
         return {sid: self._network.to_displayed_addresses(address) for sid, address in servers.items()}
 
-    def _database_copies(self, machine: ProcessMachine) -> Iterator[DatabaseCopy]:
+    def _read_database_files(self, machine: ProcessMachine) -> Iterator[FileReading]:
         for database in DATABASES:
             status = self.status(database, machine.name).status
             names = () if status is not None and status.has_leader else machine.file_names()
             for name in names:
-                path = str(machine.databases / name)
-                if name.startswith(database.file) and (cluster := self._run("ovsdb-tool", "db-cid", path)).ok:
-                    log = self._run("ovsdb-tool", "show-log", path)
-                    if log.ok and (copy := read_log(database, name, cluster.text, log.text)) is not None:
-                        yield copy
+                if name.startswith(database.file):
+                    yield from self._read_database_file(machine.databases / name)
+
+    def _read_database_file(self, path: Path) -> list[FileReading]:
+        """Read the file at ``path`` with the shell function that the kube backend uses."""
+        script = INSPECT_FILE + 'inspect "$1"; printf "\\nexit %s\\n" "$?"'
+        pipe = subprocess.PIPE
+        process = self._spawner.start(("sh", "-c", script, "sh", str(path)), stdout=pipe, stderr=pipe)
+        out, error = (data.decode(errors="replace") for data in collect_output(process, COMMAND_TIMEOUT + 5))
+        log = self._network.to_displayed_addresses(out)
+        return parse_reading(path.name, log, error, FileState.UNREAD, "ovsdb-tool timed out")
 
     def raft_events(self) -> Sequence[RaftEvent]:
         return list(self._file_reader.read_events(self.now()))
@@ -553,6 +567,10 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
                 return ""
             if not reports_damage(reply.text):
                 return None
+        problems = (reading for reading in self._read_database_file(path) if isinstance(reading, FileProblem))
+        profile = kube_ovn_profile(self.spec.versions.kube_ovn)
+        if profile.accepts_zero_tail and any(problem.is_zero_tail for problem in problems):
+            return ""
         return reply.text.removeprefix("ovsdb-tool: ")
 
     def check_files(self, database: Database) -> Reply | None:

@@ -9,10 +9,11 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from fake_raft.disk import Tail
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
+from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, Report, raft_status
 from harness.cluster.client_port_probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
+from harness.cluster.file_checks import FileReading
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.runs.quorum import QuorumLog, QuorumReader
 from harness.cluster.runs.recording import RecordedMessage
@@ -186,8 +187,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         disk = self._machine(node).disks.get(database)
         return disk.configuration() if disk is not None else {}
 
-    def _database_copies(self, machine: SimulatedMachine) -> Iterator[DatabaseCopy]:
-        return machine.copies()
+    def _read_database_files(self, machine: SimulatedMachine) -> Iterator[FileReading]:
+        return machine.read_files()
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         server = self._machine(node).server(database)
@@ -380,7 +381,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         disk = self._machine(node).disks.get(database)
         if disk is None:
             return f"{database.file} is missing or unreadable"
-        if disk.tail is not Tail.NONE:
+        is_accepted = disk.tail is Tail.ZEROS and kube_ovn_profile(self.spec.versions.kube_ovn).accepts_zero_tail
+        if disk.tail is not Tail.NONE and not is_accepted:
             return f"{database.file}: parse error after the last complete record"
         return check_file(disk, self.machines.world.profile)
 

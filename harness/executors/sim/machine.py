@@ -8,7 +8,7 @@ from operator import call
 
 from fake_kube.runtime import Timer
 from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualClock, check_file
-from fake_raft.disk import CommitRecord, Tail
+from fake_raft.disk import CommitRecord, EntryRecord, Tail
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries, find_gap
 from fake_raft.process import Journal
@@ -17,6 +17,8 @@ from harness.cluster import DATABASES, Database, DatabaseCopy
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.faults import SYNCS_LATE, FaultKind
+from harness.cluster.file_checks import STANDALONE_MESSAGE, ZERO_TAIL, FileReading
+from harness.cluster.file_states import FileProblem, FileState
 from harness.executor import Reply
 from harness.executors.base_runtime import BaseMachine
 from harness.executors.sim import database_files
@@ -391,8 +393,8 @@ class SimulatedMachine(BaseMachine):
             return f"ovsdb-tool: {result.error}"
         return self.create(database, result.commands)
 
-    def copies(self) -> Iterator[DatabaseCopy]:
-        """Yield the Raft metadata of each clustered database file on this machine, including renamed files.
+    def read_files(self) -> Iterator[FileReading]:
+        """Yield the Raft metadata and the damage of each database file on this machine, including renamed files.
 
         The file in use is omitted if its server currently has a leader.
         """
@@ -403,7 +405,11 @@ class SimulatedMachine(BaseMachine):
             files = {database.file: None if has_leader else self.disks.get(database), **self.renamed_files}
             for name, disk in files.items():
                 if disk is not None and not disk.joining and disk.header.name == database.schema:
-                    yield _describe_copy(database, name, disk)
+                    yield from _read_file(database, name, disk)
+            if database in self.damaged and not has_leader:
+                yield FileProblem(database.file, FileState.DAMAGED, "unexpected file format")
+            if database in self.converted:
+                yield FileProblem(database.file, FileState.DAMAGED, STANDALONE_MESSAGE)
 
     def drop(self, database: Database) -> None:
         """Remove the database's file from the directory."""
@@ -499,6 +505,30 @@ class SimulatedMachine(BaseMachine):
         names = [db.file for db in DATABASES if db in self.disks or db in self.damaged or db in self.converted]
         names += [db.header for db in DATABASES if db in self.headers]
         return tuple(sorted([*names, *self.renamed_files]))
+
+
+def _read_file(database: Database, name: str, disk: Disk) -> Iterator[FileReading]:
+    """Yield the metadata of the readable records of ``disk``, and the damage that follows them."""
+    count = _count_records_before_gap(disk)
+    yield _describe_copy(database, name, Disk(disk.header, disk.records[:count]))
+    if count < len(disk.records):
+        yield FileProblem(name, FileState.DAMAGED, "gap in the Raft log")
+    elif disk.tail is Tail.ZEROS:
+        yield FileProblem(name, FileState.DAMAGED, ZERO_TAIL, is_zero_tail=True)
+    elif disk.tail is Tail.PARTIAL_RECORD:
+        yield FileProblem(name, FileState.DAMAGED, "error reading the last record (End of file)")
+
+
+def _count_records_before_gap(disk: Disk) -> int:
+    last = disk.header.prev_index
+    for count, record in enumerate(disk.records):
+        if isinstance(record, EntryRecord):
+            if record.position > last + 1:
+                return count
+            last = record.position
+        elif isinstance(record, CommitRecord) and record.position > last:
+            return count
+    return len(disk.records)
 
 
 def _describe_copy(database: Database, name: str, disk: Disk) -> DatabaseCopy:

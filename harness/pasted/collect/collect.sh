@@ -197,6 +197,11 @@ for attempt in 1 2 3; do
   code=$?
   [ "$code" = 1 ] || break
 done
+# Only the releases that start from a file that ends in zeros have this program, which accepts exactly those files.
+if [ "$code" = 1 ] && (
+  [ -z "$free" ] || { ulimit -c 0; ulimit -v "$((free > 4 ? free * 3 / 4 : 1))"; }
+  python3 /kube-ovn/ovn-db-check.py "/etc/ovn/ovn$2_db.db"
+) >/dev/null 2>&1; then code=0; fi
 echo "$ $1"
 [ "$code" = 0 ] || echo "${error:-ovsdb-tool: failed with status $code}" | sed "s/syntax \".*\": //" | cut -c 1-300
 '
@@ -416,13 +421,13 @@ BEGIN {
   $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|container (is )?not running|container is in CONTAINER_EXITED|no running task found|no route to host|no such host|:10250: connect: connection refused|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
 }
 /^log: / { # Keep only the time, the level, the name of the database and the phrase that gives the cause.
-  if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next
+  if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: Preserving existing Raft data|: validated Raft prefix through byte |^log: rebuilding OVN_[A-Za-z]+ from raft header |^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next
   why = match($0, /[0-9-]+T[0-9:.]+Z[|][0-9]+[|][A-Za-z0-9_()]+[|][A-Z]+[|]/) ? substr($0, RSTART, RLENGTH) : ""
   if (match($0, /^log: [WEF][0-9]+ [0-9:.]+ +[0-9]+ [a-z_]+[.]go:[0-9]+[]]/)) why = substr($0, 6, RLENGTH - 5) " "
   if (match($0, /[|](SSL_[a-z]+|ssl:[]0-9a-f.:[]+): /)) why = why substr($0, RSTART + 1, RLENGTH - 1)
-  if (match($0, /ovn[ns]b_db[.]db/)) why = why substr($0, RSTART, RLENGTH) ": "
-  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|gap in the Raft log|open failed [(]No such file or directory[)]|cluster ID not yet known|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate verify failed|alert (unknown ca|(bad|unsupported) certificate|certificate [a-z]+|decrypt error)|certificate expired|Too many open files|Cannot allocate memory|Unreasonably long [0-9]+ms poll interval|fsync failed [(][A-Za-z -]+[)]|misrouted message [(]addressed to /))
-    match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close|abort)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|failed to query leader info|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container/)
+  if (match($0, /ovn[ns]b_db[.](db|hdr)/)) why = why substr($0, RSTART, RLENGTH) ": "
+  if (!match($0, /No space left on device|Disk quota exceeded|failed to load client certificates|must be configured to use SSL|not in env NODE_IPS|syntax error|is corrupted|database corruption|unexpected file format|cannot identify file type|End of file|Parsing raft header failed|not a clustered database|gap in the Raft log|open failed [(]No such file or directory[)]|cluster ID not yet known|cannot read database identity from|cannot determine the storage model|refusing to replace the database|no consistent live [ns]b quorum|only [0-9]+ of [0-9]+ required [ns]b peers are reachable|cannot rebuild OVN_(North|South)bound from missing raft header or peer addresses|has an invalid cluster or server ID|failed to create a clean|created no database file for|failed to preserve original database|failed to install rebuilt database|does not match live cluster ID|waiting for Raft synchronization|Raft (log )?validation failed|mixed storage models|NODE_IPS contains an empty address|existing Raft data requires its Raft addresses|failed to kick stale duplicate|failed to get sid|failed to get live cluster ID for [A-Za-z_]+|certificate verify failed|alert (unknown ca|(bad|unsupported) certificate|certificate [a-z]+|decrypt error)|certificate expired|Too many open files|Cannot allocate memory|Unreasonably long [0-9]+ms poll interval|fsync failed [(][A-Za-z -]+[)]|misrouted message [(]addressed to /))
+    match($0, /Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable|i.o timeout|connection (dropped|attempt failed|refused|close|abort)|database connection failed|failed to connect to|no response to inactivity probe|unexpected eof while reading|system error [(]Success[)]|ERROR_ZERO_RETURN|(send|receive) error: Protocol|terminating with signal (2|14|15) [(]|Dropped [0-9]+ log messages|failed to query leader info|ignoring (pre-)?vote|completed but not ready to send|not (cluster )?leader|lost leadership|no available northd leader|already part of the cluster|cluster ID not yet known|has not joined the cluster|from ephemeral to persistent|database needs upgrade|previous terminated container|stuck in joining state|failed to stop northd during cleanup/)
   $0 = "log: " why (RSTART ? substr($0, RSTART, RLENGTH) : "(redacted)")
 }
 {

@@ -20,7 +20,17 @@ tool() {
   fi
 }
 
-inspect() { tool db-cid "$1" && tool show-log "$1"; }
+# inspect FILE: print the cluster ID and the log. Return 3 if only zeros follow the readable records, as they can after
+# a power failure. Records contain no zero byte, so the other bytes must then all precede the error.
+inspect() {
+  tool db-cid "$1" || return
+  tool show-log "$1" && return
+  code=$?
+  [ "$code" = 1 ] || return "$code"
+  offset=$(tool show-log "$1" 2>&1 >/dev/null | sed -n 's/.* at offset \([0-9]*\) in header line ""$/\1/p')
+  [ -n "$offset" ] && [ "$(tr -d '\000' <"$1" | wc -c)" -eq "$offset" ] && return 3
+  return 1
+}
 
 # summarize: print the last configuration, entry, commit index, note and date by Raft's rules. An entry replaces those
 # from its index on. A gap ends the log, and is reported like an error of ovsdb-tool.

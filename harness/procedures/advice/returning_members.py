@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, health
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import FileInspector
+from harness.cluster.rejected_files import is_file_rejected
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.advice_forecast import pending_rollout_needs
@@ -41,7 +42,8 @@ def find_doubtful_hosts(view: ClusterView, read_files: FileInspector) -> Doubtfu
             continue
         files = read_files(node.name)
         known = [database for database in DATABASES if files is not None and files.is_known(database)]
-        if files is not None and not all(_has_member_copy(view, files, database) for database in known):
+        is_rejected = any(is_file_rejected(view, files, database, node.name) for database in DATABASES)
+        if is_rejected or (files is not None and not all(_has_member_copy(view, files, db) for db in known)):
             lost.add(host)
         elif len(known) < len(DATABASES):
             unread.add(host)

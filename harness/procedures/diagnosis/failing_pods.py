@@ -23,7 +23,15 @@ MAX_QUOTED_LINES = 3
 
 _GENERAL_FINDINGS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS")
 """The IDs of the findings which state that servers are down, but not why."""
-_MEMBERSHIP_CAUSES = ("damaged-file", "kicked-server", "not-in-node-ips", "VERSION", "second-cluster", "GHOST")
+_MEMBERSHIP_CAUSES = (
+    "damaged-file",
+    "file-check-failed",
+    "kicked-server",
+    "not-in-node-ips",
+    "VERSION",
+    "second-cluster",
+    "GHOST",
+)
 """The finding IDs of the well-known log lines whose cause a plan can fix."""
 
 _ACCEPTED = "accepted with --accept-finding"

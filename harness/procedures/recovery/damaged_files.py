@@ -10,6 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseC
 from harness.cluster.database_copy import all_copies, candidate_nodes, describe_copies, rank_copies
 from harness.cluster.file_states import FileState
 from harness.cluster.preflight import WARN, Check
+from harness.cluster.rejected_files import is_file_rejected
 from harness.errors import BadInput
 from harness.procedures import steps
 from harness.procedures.diagnosis.base import Files
@@ -43,7 +44,9 @@ _COUNT_RECORDS = (
 def discount_damaged_copies(view: ClusterView, files: Files, chosen: str) -> dict[str, NodeFiles]:
     """Return ``files`` without the damaged copies of each database that needs a rebuild because of the damage.
 
-    Neither Kube-OVN's start script nor the conversion accepts a damaged file.
+    Neither Kube-OVN's start script nor the conversion accepts a damaged file. A file that only ends in zeros has all
+    its records, and remains a copy. If enough intact copies remain, a damaged one is omitted only if the start script
+    would not replace it.
 
     The readable records of a damaged file may include rows that no intact copy has. In that case, raise
     :class:`BadInput` with the command that salvages these records. Do not raise it if ``chosen``, the node given with
@@ -58,12 +61,14 @@ def discount_damaged_copies(view: ClusterView, files: Files, chosen: str) -> dic
 
 
 def _find_copies_to_discount(view: ClusterView, files: Files, database: Database, chosen: str) -> list[DatabaseCopy]:
-    """Return the damaged copies of ``database``, unless its intact copies are enough for quorum."""
+    """Return the damaged copies of ``database`` from which no server will start."""
     copies = [copy for copy in all_copies(view, files) if copy.database is database and copy.members]
     damaged = [copy for copy in copies if _is_damaged(view, files, copy)]
     intact = [copy for copy in copies if copy not in damaged]
-    if any(_has_quorum(copy, intact) for copy in damaged if not copy.is_kept):
-        return []
+    rejected = {node for node in files if is_file_rejected(view, files[node], database, node)}
+    accepted = [copy for copy in intact if copy.node not in rejected]
+    if any(_has_quorum(copy, accepted) for copy in damaged if not copy.is_kept):
+        return [copy for copy in damaged if copy.node in rejected and not copy.is_kept]
     if all(copy.node != chosen for copy in intact):
         _require_salvage(view, database, damaged, intact)
     return damaged
@@ -91,7 +96,8 @@ def _is_damaged(view: ClusterView, files: Files, copy: DatabaseCopy) -> bool:
     """Check whether ovsdb-tool rejected the file of ``copy``, and no server has managed to start from it."""
     problems = files[copy.node].problems if copy.node in files else ()
     is_running = not copy.is_kept and copy.node in dict(view.statuses(copy.database))
-    return not is_running and any((p.name, p.state) == (copy.name, FileState.DAMAGED) for p in problems)
+    damaged = {problem.name for problem in problems if problem.state is FileState.DAMAGED and not problem.is_zero_tail}
+    return not is_running and copy.name in damaged
 
 
 def _has_quorum(copy: DatabaseCopy, intact: Iterable[DatabaseCopy]) -> bool:

@@ -29,7 +29,12 @@ from harness.procedures.recovery.facts import (
     reject_foreign_copy,
 )
 from harness.procedures.recovery.losses import DatabaseLoss, assess_loss
-from harness.procedures.recovery.refusals import check_chosen_files, refuse_leader_without_quorum, refuse_unread
+from harness.procedures.recovery.refusals import (
+    check_chosen_files,
+    refuse_leader_without_quorum,
+    refuse_unread,
+    reject_standalone_files,
+)
 
 
 def decide(facts: RecoveryFacts) -> Decision:
@@ -39,6 +44,7 @@ def decide(facts: RecoveryFacts) -> Decision:
     provide more files or correct an option.
     """
     view, choice = facts.view, facts.choice
+    reject_standalone_files(facts)
     if choice.database is not None:
         if view.leader(choice.database) is not None:
             raise NothingToDo(f"{choice.database} has a leader, so there is nothing to recover", todo="ovnswap status")
@@ -118,6 +124,8 @@ def _decide_without_leader(facts: RecoveryFacts, running: list[Database], ahead:
     if unreadable:
         return unreadable
     assessed = [mark_lost_if_chosen_node_is_kicked(facts, loss) for loss in assessed]
+    # The source node starts first and needs both files, so also rebuild a database that has a rejected file.
+    assessed = [replace(loss, is_lost=True) if loss.rejected else loss for loss in assessed]
     rebuild = decide_rebuild(facts, assessed, [database for database in ahead if database in running])
     require_choice_if_source_is_kicked(facts, rebuild.cluster, assessed)
     return rebuild

@@ -22,7 +22,7 @@ from harness.procedures.recovery.decisions import (
     keep_source,
 )
 from harness.procedures.recovery.facts import RecoveryFacts, format_request, is_gone, is_stopped, is_uninspected
-from harness.procedures.recovery.losses import DatabaseLoss, find_unreachable_hosts
+from harness.procedures.recovery.losses import DatabaseLoss, find_rejected_nodes, find_unreachable_hosts
 from harness.procedures.recovery.missing_copies import (
     StandaloneCopy,
     advise_restore,
@@ -159,7 +159,7 @@ def _decide_empty_sb(facts: RecoveryFacts, nb: DatabaseLoss | None) -> CreateEmp
     copy.
     """
     view = facts.view
-    if nb is not None and (nb.is_lost or nb.missing):
+    if nb is not None and (nb.is_lost or nb.missing or nb.rejected):
         losses = [replace(nb, is_lost=True)]
         cluster = arrange_cluster(facts, losses, choose_source_node(facts, losses))
         cluster = replace(cluster, unreachable=find_unreachable_hosts(facts, losses))
@@ -186,7 +186,8 @@ def arrange_cluster(
 def _find_unusable_files(facts: RecoveryFacts, cluster: NewCluster) -> list[ServerFile]:
     """Return the files of the database that is not rebuilt on nodes whose address is not one of its members.
 
-    Such a node was kicked or has a new address. Its pod would crash-loop, and the plan would wait for it forever.
+    Such a node was kicked or has a new address. Its pod would crash-loop, and the plan would wait for it forever. The
+    same applies to a file that the start script rejects, so such files are included.
     """
     unusable = []
     for database in DATABASES:
@@ -195,9 +196,10 @@ def _find_unusable_files(facts: RecoveryFacts, cluster: NewCluster) -> list[Serv
             continue
         members = {*health.member_hosts(facts.view, database), *(host for _, host in copies[0].members)}
         holders = {copy.node for copy in copies if copy.cluster_id == copies[0].cluster_id}
-        unusable += [
-            (database, node) for node in cluster.others if node.name in holders and node.address not in members
-        ]
+        rejected = find_rejected_nodes(facts, database)
+        for node in cluster.others:
+            if node.name in rejected or (node.name in holders and node.address not in members):
+                unusable.append((database, node))
     return unusable
 
 

@@ -10,7 +10,7 @@ from harness.procedures.planning import lookup
 from harness.procedures.recovery import damaged_files
 from harness.procedures.recovery.decisions import Refuse, Restart, ServerFile, StartOtherMembers, keep_clusters
 from harness.procedures.recovery.facts import RecoveryFacts, is_stopped
-from harness.procedures.recovery.losses import DatabaseLoss, describe_quorum
+from harness.procedures.recovery.losses import DatabaseLoss, describe_quorum, find_rejected_nodes
 
 
 def decide_start_of_other_members(facts: RecoveryFacts) -> StartOtherMembers | None:
@@ -36,13 +36,14 @@ def decide_restart(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> Restart 
     """Decide to restart ovn-central with the membership recorded in the copies, including members that are down.
 
     Refuse unless a restart can help, which is the case in three situations. An interrupted recovery may have left
-    ovn-central stopped. A kicked server may prevent an election. Or both databases have no leader, and NODE_IPS, the
-    labels or the kubelet's back-off keep a member from running.
+    ovn-central stopped. A kicked server or a damaged file may keep a needed pod from running. Or both databases have no
+    leader, and NODE_IPS, the labels or the kubelet's back-off keep a member from running.
     """
     view = facts.view
     node = lookup.find_node(view, losses[0].best.node)
     kicked = _find_kicked_servers(view, losses, facts.copies)
     kicked += _find_second_clusters(facts, losses, {node.name for _, node in kicked})
+    kicked += [file for file in _find_rejected_files(facts, losses) if file not in kicked]
     hosts = _order_hosts(view, node, losses, kicked)
     needs_restart = _is_member_excluded(view, hosts) or _are_restarts_out_of_phase(view, losses)
     if is_stopped(view) or kicked or (len(losses) == len(DATABASES) and needs_restart):
@@ -89,6 +90,21 @@ def _find_kicked_servers(
     ]
 
 
+def _find_rejected_files(facts: RecoveryFacts, losses: list[DatabaseLoss]) -> list[ServerFile]:
+    """Return the damaged files that keep the pod of a member from starting.
+
+    The intact copies are a majority, so they contain every acknowledged write. The member rejoins with a new server ID,
+    because with its old one it could vote although it has lost its log.
+    """
+    members = {host for loss in losses for _, host in loss.best.members}
+    return [
+        (database, node)
+        for database in DATABASES
+        for name in find_rejected_nodes(facts, database)
+        if (node := lookup.find_node(facts.view, name)).address in members
+    ]
+
+
 def _find_second_clusters(facts: RecoveryFacts, losses: list[DatabaseLoss], nodes: set[str]) -> list[ServerFile]:
     """Return the files of other clusters on the rejoining ``nodes``. The restart would otherwise serve them again."""
     return [
@@ -110,7 +126,10 @@ def _order_hosts(
         kicked_hosts = {node.address for _, node in kicked}
         hosts += sorted(health.all_member_hosts(view).difference(hosts))
         hosts.sort(key=lambda host: (host in kicked_hosts, not lookup.is_host_ready(view, host)))
-    return tuple(hosts)
+    # A member may also have lost its file, or an interrupted recovery may have set it aside.
+    without_file = {host for loss in losses for _, host in loss.missing} | {node.address for _, node in kicked}
+    first_host = next((host for host in hosts if host not in without_file), hosts[0])
+    return (first_host, *(host for host in hosts if host != first_host))
 
 
 def _is_member_excluded(view: ClusterView, hosts: tuple[str, ...]) -> bool:

@@ -72,7 +72,8 @@ class Restart:
     Attributes:
         node: The node with the best copy.
         hosts: The new value of NODE_IPS.
-        kicked: The files of kicked servers and of second clusters, which are set aside so that the servers rejoin.
+        kicked: The files that are set aside so that their servers rejoin. They belong to kicked servers or to second
+          clusters, or the start script rejects them.
     """
 
     selections: tuple[CopySelection, ...]

@@ -7,6 +7,7 @@ from harness.cluster import ClusterView, Database, DatabaseCopy
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import FIRST_ENTRIES, LAST_COPY, may_lack_entries, rank_copies, was_replaced
 from harness.cluster.health import majority
+from harness.cluster.rejected_files import is_file_rejected
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers
 from harness.procedures.recovery.facts import RecoveryFacts, ask_for_cluster
@@ -22,6 +23,7 @@ class DatabaseLoss:
         left: The number of servers that can restart on their current nodes.
         needed: The number of servers required for quorum.
         is_lost: Whether the database must be rebuilt from a copy.
+        rejected: The nodes whose pod cannot start until their file of this database is set aside or replaced.
     """
 
     database: Database
@@ -30,6 +32,7 @@ class DatabaseLoss:
     left: int
     needed: int
     is_lost: bool
+    rejected: tuple[str, ...] = ()
 
     @property
     def best(self) -> DatabaseCopy:
@@ -48,8 +51,9 @@ def assess_loss(facts: RecoveryFacts, database: Database) -> DatabaseLoss | None
     listed = dict(ranked[0].members)
     member_copies = tuple(copy for copy in ranked if copy.server_id in listed)
     emptied = {server.name for server in configured_servers(view, database) if server.emptied}
+    rejected = find_rejected_nodes(facts, database)
     can_restart = {
-        copy.server_id: view.name_at(listed[copy.server_id]) == copy.node and copy.node not in emptied
+        copy.server_id: view.name_at(listed[copy.server_id]) == copy.node and copy.node not in (*emptied, *rejected)
         for copy in member_copies
         if not copy.is_kept
     }
@@ -57,7 +61,12 @@ def assess_loss(facts: RecoveryFacts, database: Database) -> DatabaseLoss | None
     left, needed = sum(can_restart.values()), majority(len(listed))
     is_lost = left < needed or view.leader(database) is not None
     # Fall back to the copies of kicked servers if no member has one.
-    return DatabaseLoss(database, member_copies or ranked, missing, left, needed, is_lost)
+    return DatabaseLoss(database, member_copies or ranked, missing, left, needed, is_lost, rejected)
+
+
+def find_rejected_nodes(facts: RecoveryFacts, database: Database) -> tuple[str, ...]:
+    """Return the nodes on which the start script would exit because of the file of ``database``."""
+    return tuple(node for node, files in facts.files.items() if is_file_rejected(facts.view, files, database, node))
 
 
 def _rank_authoritative_copies(facts: RecoveryFacts, database: Database) -> tuple[DatabaseCopy, ...]:

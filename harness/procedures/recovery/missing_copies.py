@@ -15,6 +15,7 @@ from harness.cluster.file_checks import is_standalone
 from harness.cluster.file_states import FileSource, FileState
 from harness.cluster.preflight import OutputRequest
 from harness.errors import BadInput, NeedsAccess, NeedsOutput
+from harness.procedures.diagnosis.standalone_mode import format_conversion, keeps_standalone_files
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Label, Scale, SetEnv, command_lines
 from harness.util.phrases import join_names
@@ -235,7 +236,7 @@ def _join_with_and(items: Iterable[object]) -> str:
     return join_names(map(str, items))
 
 
-def _number_steps(instructions: Iterable[str]) -> str:
+def number_steps(instructions: Iterable[str]) -> str:
     """Format ``instructions`` as an inline numbered list, which ``format_remediation`` splits into lines."""
     return "; ".join(f"({number}) {text}" for number, text in enumerate(instructions, 1))
 
@@ -248,7 +249,8 @@ def _list_file_names(read_files: FileInspector, node: Node) -> tuple[str, ...] |
 
 def _list_damaged_files(read_files: FileInspector, node: Node) -> set[str]:
     files = read_files(node.name)
-    return {problem.name for problem in (files.problems if files else ()) if problem.state is FileState.DAMAGED}
+    problems = files.problems if files else ()
+    return {problem.name for problem in problems if problem.state is FileState.DAMAGED and not problem.is_zero_tail}
 
 
 def _is_known(read_files: FileInspector, node: Node, databases: Sequence[Database]) -> bool:
@@ -325,7 +327,7 @@ def _advise_restoring_copies(view: ClusterView, missing: Sequence[Database], rea
                 )
                 commands.append(f"on {clean(node.name)}: {restrict_to_node(node.address, command)}")
     stop = Scale(CENTRAL, 0).commands(view)
-    return f"restore the saved copy: {_number_steps([*stop, *commands, 'rerun this command'])}" if commands else ""
+    return f"restore the saved copy: {number_steps([*stop, *commands, 'rerun this command'])}" if commands else ""
 
 
 def _advise_empty_bootstrap(view: ClusterView, missing: Sequence[Database], nodes: Sequence[Node]) -> str:
@@ -343,10 +345,13 @@ def _advise_empty_bootstrap(view: ClusterView, missing: Sequence[Database], node
         *Scale(CENTRAL, 0).commands(view),
         *(f"on {clean(target.name)}: {restrict_to_node(target.address, rename)}" for target in nodes),
     ]
+    if len(hosts) == 1 and len(missing) == len(DATABASES) and keeps_standalone_files(view):
+        # With one address and no Raft file, the new databases would be standalone, and a restore needs a cluster.
+        return number_steps([*commands, *format_conversion(view, hosts[0], start=Scale(CENTRAL, 1).commands(view))])
     commands += SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view)
     commands += Scale(CENTRAL, len(hosts)).commands(view)
     # A restore is refused until the new databases have a leader, and that refusal would suggest another recovery.
-    return _number_steps([*commands, command_lines.rollout_command(view, "status", CENTRAL)])
+    return number_steps([*commands, command_lines.rollout_command(view, "status", CENTRAL)])
 
 
 class StandaloneCopy(NamedTuple):

@@ -178,8 +178,11 @@ def _bootstrap_from_copies(
     for loss in losses:
         node = sources[loss.database]
         copy = loss.find_copy_on(node.name)
+        if copy is None or not loss.is_lost:
+            continue
         # A copy that is in use and has this node as its only member can start as it is, without a new bootstrap.
-        if copy and loss.is_lost and (copy.is_kept or [host for _, host in copy.members] != [node.address]):
+        is_only_member = [host for _, host in copy.members] == [node.address]
+        if copy.is_kept or not is_only_member or node.name in loss.rejected:
             source = copy.name if copy.is_kept else ""
             yield steps.FoundCluster(loss.database, node.name, node.address, view.directory, source)
 
@@ -205,14 +208,15 @@ def _start_members_together(view: ClusterView, cluster: NewCluster) -> Iterator[
     yield steps.Scale(CENTRAL, len(members))
     # A node that led a second cluster still has its previous server ID in the main cluster. Ignore its health until
     # that ID is removed and the node has rejoined.
-    rivals = {node.address for _, node in cluster.rivals}
+    # The same applies to a member whose damaged file of the kept database was set aside.
+    kept = (file for file in cluster.set_aside if file[0] not in cluster.databases)
+    rejoining = [*cluster.rivals, *((db, node) for db, node in kept if node.address in health.member_hosts(view, db))]
+    rivals = {node.address for _, node in rejoining}
     # The stale server IDs of the database that is kept remain until a later repair.
     stale = {host for db in DATABASES if db not in cluster.databases for host in health.duplicate_hosts(view, db)}
     down = tuple(sorted(cluster.dead | rivals | stale))
     for node in sorted(members, key=lambda member: member.address in down):
-        yield from (
-            steps.RemoveStale(db, node.name, node.address, down) for db, rival in cluster.rivals if rival is node
-        )
+        yield from (steps.RemoveStale(db, node.name, node.address, down) for db, rival in rejoining if rival is node)
         if node.address in stale - rivals:  # A host with several server IDs never counts as a voter.
             yield steps.AwaitInOrder(down)
         else:

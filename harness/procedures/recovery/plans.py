@@ -62,11 +62,17 @@ def _plan_restart(view: ClusterView, restart: Restart) -> Plan:
     """Return a plan that restarts ovn-central, including the labels and addresses of members that are down."""
     down = [host for host in restart.hosts if not is_host_ready(view, host)]
     missing = tuple(dict.fromkeys([*down, *(host for loss in restart.losses for _, host in loss.missing)]))
-    stale = [node.address for database, node in restart.kicked if node.address in health.member_hosts(view, database)]
+    stale = [
+        node.address for database, node in restart.kicked if node.address in _list_members(view, restart, database)
+    ]
     missing = tuple(dict.fromkeys([*missing, *stale]))
     notes = []
-    if missing:
-        names = join_names(map(view.name_at, missing))
+    rejoining = [host for host in missing if host in stale]
+    if rejoining:
+        names = join_names(map(view.name_at, rejoining))
+        notes.append(f"the old server IDs of {names} remain members. Afterwards, run ovnswap status to remove them")
+    if absent := [host for host in missing if host not in rejoining]:
+        names = join_names(map(view.name_at, absent))
         notes.append(
             f"the membership still includes {names}. Afterwards, run ovnswap status for replacement instructions"
         )
@@ -75,6 +81,12 @@ def _plan_restart(view: ClusterView, restart: Restart) -> Plan:
     checks = [Check("MAJORITY", OK, describe_quorum(loss)) for loss in restart.losses]
     plan = create_plan(restart.node, _build_restart_steps(view, restart, missing), order, notes, checks)
     return add_controller_restart(view, plan)
+
+
+def _list_members(view: ClusterView, restart: Restart, database: Database) -> set[str]:
+    """Return the hosts of the members of ``database``, according to the running servers and to the best copy."""
+    stored = (host for loss in restart.losses if loss.database is database for _, host in loss.best.members)
+    return {*health.member_hosts(view, database), *stored}
 
 
 def _build_restart_steps(view: ClusterView, restart: Restart, missing: tuple[str, ...]) -> Iterator[Step]:

@@ -97,7 +97,7 @@ def warn_about_damage(files: Files, databases: Iterable[Database]) -> Iterator[C
     names = {database.file for database in databases}
     for node, node_files in files.items():
         for problem in node_files.problems:
-            if problem.state is FileState.DAMAGED and problem.name in names:
+            if problem.state is FileState.DAMAGED and problem.name in names and not problem.is_zero_tail:
                 why = "only the records before the damage were compared with the other copies"
                 yield Check("damaged-file", WARN, f"a database file on {node} is damaged: {problem}", why)
 

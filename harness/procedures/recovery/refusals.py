@@ -1,17 +1,22 @@
 """Refuse a recovery while the facts are too incomplete to choose a copy."""
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import copies_possibly_ahead
+from harness.cluster.file_checks import is_standalone
 from harness.cluster.health import majority
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.view import NodeFiles
+from harness.errors import BadInput
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.standalone_mode import CONVERSION, find_standalone_host, format_conversion
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.planning import lookup
 from harness.procedures.recovery.decisions import Refuse, keep_clusters
-from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_gone, is_uninspected
-from harness.procedures.recovery.missing_copies import explain_uninspected_files
+from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_gone, is_stopped, is_uninspected
+from harness.procedures.recovery.missing_copies import CopyProblem, explain_uninspected_files, number_steps
+from harness.procedures.steps import Scale
+from harness.util.phrases import join_names
 
 
 def refuse_unread(facts: RecoveryFacts, files: Files, databases: list[Database]) -> Refuse | None:
@@ -25,6 +30,27 @@ def refuse_unread(facts: RecoveryFacts, files: Files, databases: list[Database])
     if not refusals:
         return None
     return Refuse(keep_clusters(facts), refusals[0][0], tuple(check for _, check in refusals))
+
+
+def reject_standalone_files(facts: RecoveryFacts) -> None:
+    """Raise :class:`BadInput` if the only node has a standalone file that the start script would not convert.
+
+    That file has the data, but it is not a Raft copy, so a recovery would treat its database as lost.
+    """
+    view = facts.view
+    host = find_standalone_host(view)
+    files = facts.files.get(view.name_at(host)) if host else None
+    standalone = {problem.name for problem in (files.problems if files else ()) if is_standalone(problem)}
+    names = [database.file for database in DATABASES if database.file in standalone]
+    if not names:
+        return
+    start = Scale(CENTRAL, 1).commands(view) if is_stopped(view) else ()
+    raise BadInput(
+        f"{view.name_at(host)} has standalone data in {join_names(names)}",
+        why="with one address in NODE_IPS, the start script does not convert a standalone file",
+        todo=f"{CONVERSION}: {number_steps(format_conversion(view, host, start=start))}",
+        kind=CopyProblem.NONE_LEFT,
+    )
 
 
 def check_chosen_files(facts: RecoveryFacts, ahead: CopiesAhead) -> Refuse | None:

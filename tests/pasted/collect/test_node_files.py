@@ -46,7 +46,7 @@ def run_script(directory: Path, programs: dict[str, str]) -> str:
     """Run the script with only basic tools and the shell commands in ``programs`` in PATH."""
     bins = directory.parent / "bin"
     bins.mkdir()
-    for name in ("sh", "grep", "tail", "sed", "ls", "cat", "awk", "sha256sum"):
+    for name in ("sh", "grep", "tail", "sed", "ls", "cat", "awk", "sha256sum", "tr", "wc"):
         (bins / name).symlink_to(str(shutil.which(name)))
     for name, text in programs.items():
         (bins / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -75,6 +75,17 @@ def test_script_describes_intact_and_damaged_files(on_host: bool, directory: Pat
     problems = {problem.name: problem.state for problem in files.problems}
     assert problems == dict.fromkeys(("ovnsb_db.db", "ovnsb_db.db.backup-1"), FileState.DAMAGED)
     assert {path: path.read_bytes() for path in directory.iterdir()} == before
+
+
+@pytest.mark.parametrize(("suffix", "is_zero_tail"), [(b"", True), (b"x", False), (b"\n", False)])
+def test_script_reports_zero_tail_only_if_nothing_follows_zeros(
+    suffix: bytes, is_zero_tail: bool, directory: Path
+) -> None:
+    with (directory / "ovnsb_db.db").open("ab") as file:
+        file.write(bytes(4096) + suffix)
+    files = read_files(run_script(directory, BETA | {"ovsdb-tool": f'exec {shutil.which("ovsdb-tool")} "$@"'}))
+    problems = {problem.name: problem.is_zero_tail for problem in files.problems}
+    assert problems == {"ovnsb_db.db": is_zero_tail, "ovnsb_db.db.backup-1": False}
 
 
 def test_script_shows_which_server_has_left(directory: Path) -> None:

@@ -18,7 +18,7 @@ from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis.advice_forecast import undoes_rollout
 from harness.procedures.steps import AwaitVoter, SetEnv
 from tests.support.paths import ROOT
-from tests.support.truth.advice import ALL_FAULTS, random_state, run_state
+from tests.support.truth.advice import ALL_FAULTS, random_state_of_any_release, run_state
 from tests.support.truth.advice_damage import exempt_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.advice_search import run_search_case
@@ -37,7 +37,7 @@ FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(
 @pytest.mark.unsampled
 @pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.8})
 def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
-    outcome = run_search_case(search, random_state)
+    outcome = run_search_case(search, random_state_of_any_release)
     search.count(fixed=outcome.kind == "healthy" and outcome.rounds > 0, no_copy=outcome.kind == "no-copy")
 
 

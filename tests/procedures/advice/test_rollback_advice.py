@@ -26,8 +26,10 @@ REMOVE = PlanRequest("guarded", "remove", OLD_NODE)
 DISK_LOSS_CASE = with_fault(
     Case(REMOVE, ClusterSpec(members=3, versions=V1_17_6), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
 )
+OLD_KUBERNETES = replace(V1_17_6, kubernetes=(1, 20))
+"""Without deletion costs, the step at which the second operator starts has to restart pods."""
 TWO_OPERATORS_CASE = with_fault(
-    Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=V1_17_6), pace=15.0),
+    Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=OLD_KUBERNETES), pace=15.0),
     "to be deleted last:before:other-operator",
 )
 
@@ -101,11 +103,7 @@ def test_advice_restores_quorum_by_bringing_old_node_back() -> None:
         lab.wait(rolled, 600.0, "three updated pods and both leaders")
         for database in DATABASES:
             assert set(history.acknowledged(database)) <= (lab.rows(database, OLD_NODE) or frozenset())
-            pair = lab.view().leader(database)
-            assert pair is not None
-            running = {status.server_id[:4] for _, status in lab.view().statuses(database)}
-            (stale_member,) = (entry for entry in pair[1].servers if entry.sid4 not in running)
-            assert lab.kick(database, pair[0], stale_member.sid4).ok
+        # The leader checker kicks the old server IDs of the wiped member.
         lab.wait(lambda: not health.all_problems(lab.view()), 600.0, "a healthy cluster")
         plan = guarded.remove(lab.view(), OLD_NODE)
         assert not plan.refusals, plan.refusals

@@ -27,7 +27,8 @@ def test_losing_two_of_three_disks_is_quorum_loss_although_all_servers_respond()
     [finding] = diagnose(view)
     assert finding.id == "majority-lost"
     assert numbers_in(finding.seen) == [2, 4]
-    assert re.findall(rf"{A}[\w-]*", finding.seen)[-2:] == [A, B], "the finding lists the remaining members"
+    remaining = re.findall(rf"{A}[\w-]*", finding.seen)[-2:]
+    assert remaining in ([A, B], [A, C]), "the survivor remains, with the new server that asked to join first"
     assert "ovnswap apply recover" in finding.todo
     assert "--gone" not in finding.todo, "all nodes are up and their disks are known to be empty"
 

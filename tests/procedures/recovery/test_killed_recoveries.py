@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_15_39, V1_16_24, V1_17_6
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -31,6 +31,8 @@ RECOVERIES = {
     "readdress": (PlanRequest("guarded", "readdress", SECOND), (("new-address", SECOND),), 23),
 }
 """The request, the initial faults and the number of steps of each recovery."""
+RELEASES = (V1_17_6, V1_16_24, V1_15_39)
+"""The releases that consecutive steps use in turn."""
 
 
 @pytest.mark.parametrize(
@@ -39,7 +41,7 @@ RECOVERIES = {
 def test_interrupted_recovery_completes_or_is_refused(verb: str, step: int) -> None:
     """A read-only step cannot be interrupted midway, so the fault is then injected before the step."""
     request, initial_faults, _ = RECOVERIES[verb]
-    spec = ClusterSpec(members=3, begin=initial_faults, versions=V1_17_6)
+    spec = ClusterSpec(members=3, begin=initial_faults, versions=RELEASES[step % len(RELEASES)])
     for position in ("during", "before"):
         summary = single_run.run(
             Case(request, spec, (PlannedFault.parse(f"{step}:{position}:operator-dies"),)), "ovsdb"

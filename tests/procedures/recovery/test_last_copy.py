@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1, V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -127,7 +127,7 @@ def test_repair_keeps_quorum_of_nb_with_stale_id_while_it_stops_second_cluster_o
     rows = write_rows(lab)
     lab.scale(CENTRAL, 0)
     lab.wait(lambda: not lab.view().pods_of(CENTRAL) or None, TIMEOUT, "no pods")
-    assert lab.remove_directory(B, (NB.file,)).ok
+    assert lab.remove_directory(B, (NB.file, NB.header)).ok
     assert lab.found_cluster(Database.SB, B).ok
     lab.scale(CENTRAL, 3)
 
@@ -146,10 +146,10 @@ def test_repair_keeps_quorum_of_nb_with_stale_id_while_it_stops_second_cluster_o
 @pytest.mark.real_ovsdb
 def test_recover_uses_backup_files_left_by_start_script() -> None:
     """After a power failure, Kube-OVN's start script has renamed each nb file to ``.backup-*`` and created a join
-    file.
+    file. Since v1.16.18, it does so only while the other members are running.
     """
     executors.import_backend("ovsdb")
-    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_17_6))) as lab:
+    with closing(executors.create("ovsdb", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
         rows = write_rows(lab)
         lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
         machines = [lab.machines.hosts[node] for node in (A, B, C)]

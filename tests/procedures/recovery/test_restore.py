@@ -147,7 +147,9 @@ def test_restore_can_be_rehearsed_with_faults(tmp_path):
 
 def test_restore_rehearsal_terminates_if_cluster_stays_unhealthy(tmp_path):
     path = create_backup(tmp_path / "nb.backup")
-    result = ovnswap("rehearse", "restore", str(path), "--at", "1:before:wipe@kube-ovn-control-plane2")
+    # Later releases kick the stale server IDs of the wiped member, so that the cluster becomes healthy.
+    fault = "1:before:wipe@kube-ovn-control-plane2"
+    result = ovnswap("rehearse", "restore", str(path), "--at", fault, "--kube-ovn", "v1.13.15")
     assert "still unhealthy" in result.stdout
 
 

@@ -71,7 +71,7 @@ def _cause_outage(lab: Lab, kind: str, holder: str, others: tuple[str, ...]) -> 
 def choose_outage(number: int) -> dict[str, Any]:
     """Return random arguments for :func:`collect_outage`. Consecutive numbers take the kinds in turn."""
     kind, rng = KINDS[number % len(KINDS)], random.Random(number)
-    release = rng.choice(("v1.13.15", "v1.16.2"))
+    release = rng.choice(("v1.13.15", "v1.15.39", "v1.16.2", "v1.16.24", "v1.17.6"))
     count = 5 if kind == "newer copy" else 3
     needs_new_leader = kind in ("empty leader", "former member")
     holder_index = rng.randrange(1 if needs_new_leader else 0, count)

@@ -42,6 +42,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, WaitTimeout
 from tests.support.truth.advice_damage import DamageCheck, exempt_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
+from tests.support.truth.current_releases import CURRENT_FAULTS, with_current_release
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Stuck
 from tests.support.truth.fault_choices import FaultChoices
 from tests.support.truth.faults import FAULT_INJECTORS
@@ -49,7 +50,7 @@ from tests.support.truth.outages import OUTAGES
 from tests.support.truth.upgrades import UPGRADES, with_upgrade
 from tests.support.truth.wrong_values import WRONG_VALUES
 
-ALL_FAULTS = FAULT_INJECTORS | OUTAGES | WRONG_VALUES | UPGRADES
+ALL_FAULTS = FAULT_INJECTORS | OUTAGES | WRONG_VALUES | UPGRADES | CURRENT_FAULTS
 SETTLE_SECONDS = 180.0
 """Simulated seconds that an unhealthy cluster gets to settle before its final state is checked."""
 
@@ -71,6 +72,12 @@ def random_state(number: int, *, outage: bool = False) -> tuple[str, random.Rand
     return " ".join([f"{members}+{spares}@{release}", *faults]), rng
 
 
+def random_state_of_any_release(number: int) -> tuple[str, random.Random]:
+    """Generate a state like :func:`random_state`. Two of three seeds get a current release."""
+    state, rng = random_state(number)
+    return (with_current_release(state, rng) if number % 3 else state), rng
+
+
 def run_state(
     number: int,
     state: str = "",
@@ -78,6 +85,7 @@ def run_state(
     use_pasted_input: bool = False,
     outage: bool = False,
     upgrade: bool = False,
+    is_current: bool = False,
     deletes_damaged_files: bool = False,
     rng: random.Random | None = None,
 ) -> RunOutcome:
@@ -85,12 +93,14 @@ def run_state(
 
     If ``use_pasted_input`` is set, ``status`` and ``plan`` read pasted output instead of connecting to the cluster.
     If ``upgrade`` is set, the cluster has a release with a known bug, an unfinished upgrade, or both.
+    If ``is_current`` is set, the cluster has a current release, and may get one of the faults that concern those.
     ``rng`` makes the choices that ``state`` leaves open.
     """
     if not state:
         state, rng = random_state(number, outage=outage)
     rng = rng or random.Random(number)
     state = with_upgrade(state, rng) if upgrade else state
+    state = with_current_release(state, rng) if is_current else state
     with tempfile.TemporaryDirectory(prefix="advice-") as folder, pytest.MonkeyPatch.context() as patch:
 
         def create_environment(spec: ClusterSpec) -> CliEnvironment:
@@ -199,6 +209,7 @@ def main() -> int:
         "--outages", type=int, default=0, metavar="N", help="start every Nth state with a fault on every member"
     )
     parser.add_argument("--upgrades", action="store_true", help="use affected releases and unfinished upgrades")
+    parser.add_argument("--current", action="store_true", help="use the current releases and their faults")
     parser.add_argument("--stories", action="store_true", help="print the event log of each failed run")
     options = parser.parse_args()
     logging.disable(logging.CRITICAL)
@@ -207,7 +218,12 @@ def main() -> int:
     for number in [options.draw] if options.state else numbers:
         outage = options.outages > 0 and number % options.outages == 0
         outcome = run_state(
-            number, options.state or "", use_pasted_input=options.text, outage=outage, upgrade=options.upgrades
+            number,
+            options.state or "",
+            use_pasted_input=options.text,
+            outage=outage,
+            upgrade=options.upgrades,
+            is_current=options.current,
         )
         outcomes.append(outcome)
         is_single_run = options.show is not None or options.state

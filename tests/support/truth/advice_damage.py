@@ -13,7 +13,7 @@ from tests.support.truth.quorum_watch import QuorumWatch
 def rows_on_disk(environment: CliEnvironment, database: Database) -> frozenset[str]:
     """Return the rows that are stored on any machine that is not permanently lost."""
     disks = [
-        machine.disks.get(database)
+        machine.disks.get(database) or machine.converted.get(database)
         for machine in environment.lab.machines
         if machine.name not in environment.lost_machines
     ]

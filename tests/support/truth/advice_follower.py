@@ -17,6 +17,7 @@ from itertools import takewhile
 from harness.cluster.faults import FaultKind
 from harness.executors.sim import database_files
 from harness.pasted.collect import node_script
+from harness.shell.filesystem import as_disk
 from tests.support.truth.advice_writes import can_controller_write
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck
@@ -76,6 +77,8 @@ PAUSE_FIRST = re.compile(r"run (?P<command>kubectl rollout pause [^(]*) \(.*?\),
 """Matches a command that must run before nodes are started, and only then."""
 INLINE_LOOP = re.compile(r"(for p in .*?; done)(?:; )?")
 """Matches a loop among the commands of a one-line error."""
+SALVAGE = re.compile(r"on (?P<node>\S+), in a container [^:]*: (?P<command>cd .*>(?P<file>\S+\.aside-intact)\)?)")
+"""Matches the command that saves the readable records of a damaged file."""
 NO_COPY_ADVICE = re.compile("bootstrap (?:empty databases|an empty nb)")
 OUTPUT_REQUEST = re.compile(r"add the output (?:of th(?:is|ese) commands? )?to the input")
 """Matches advice that asks for the output of the commands listed below it."""
@@ -329,6 +332,9 @@ class AdviceFollower:
 
         ``refused_command`` is the command whose refusal contained the advice, if any.
         """
+        if salvage := SALVAGE.search("\n".join([advice.text, *advice.commands])):
+            self.salvage(salvage["node"], salvage["command"], salvage["file"])
+            return self.run_ovnswap(["ovnswap", "apply", "recover"], depth)
         if "ovnswap collect gathers more" in advice.text:
             self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
         if (check := START_IF_DOWN.match(advice.text)) and self.is_any_machine_down(check["nodes"]):
@@ -415,6 +421,16 @@ class AdviceFollower:
             return True
         return False
 
+    def salvage(self, node: str, command: str, file: str) -> None:
+        """Run the ``command`` that saves the readable records of a damaged file as ``file``."""
+        lab = self.environment.lab
+        self.note_change()
+        result = run_on_node(lab, node, command)
+        self.note(f"$ (on {node}) {command} -> {result.code} {result.out}")
+        # The simulator does not see the files that its shell creates.
+        content = run_on_node(lab, node, f"cat {lab.spec.directory}/{file}").out
+        lab.machines.require_machine(node).renamed_files[file] = as_disk(content.encode())
+
     def find_former_member(self) -> str:
         """Return a running machine that the operator has removed without clearing its files, or else "NODE"."""
         removed = self.environment.removable_members.difference(self.environment.members())
@@ -474,6 +490,9 @@ class AdviceFollower:
         error = last_error(result.err)
         _, arrow, todo = error.rpartition(" -> ")
         advice = Advice(todo if arrow else "")
+        steps = re.findall(r"(?m)^ +\d+\. (.*)$", result.err)
+        if steps and (SALVAGE.search(steps[0]) or all(step.startswith("kubectl ") for step in steps)):
+            advice.commands = steps
         if not error and arguments[1] == "plan":  # The text output wraps the failed checks, so read them as JSON.
             checks = json.loads(self.read(*arguments[1:], "-o", "json").out)["checks"]
             first = next(check for check in checks if check["verdict"] == "refused")

@@ -8,7 +8,7 @@ from tests.support.truth.environment import CliEnvironment
 from tests.support.truth.faults import FaultInjector, inject, readdressed
 
 
-def _break_disks(environment: CliEnvironment, kinds: Sequence[FaultKind], nodes: Sequence[str]) -> None:
+def break_disks(environment: CliEnvironment, kinds: Sequence[FaultKind], nodes: Sequence[str]) -> None:
     """Apply the disk faults to ``nodes``, then crash every ovn-central container."""
     for node in nodes:
         for kind in kinds:
@@ -19,14 +19,14 @@ def _break_disks(environment: CliEnvironment, kinds: Sequence[FaultKind], nodes:
 
 
 def all_sb_damaged(environment: CliEnvironment, _node: str, _rng: random.Random) -> str:
-    _break_disks(environment, [FaultKind.SB_DAMAGED], environment.members())
+    break_disks(environment, [FaultKind.SB_DAMAGED], environment.members())
     return "the sb file is damaged on every member"
 
 
 def one_copy_left(environment: CliEnvironment, node: str, rng: random.Random) -> str:
     nb, sb = FaultKind.NB_DAMAGED, FaultKind.SB_DAMAGED
     kinds = rng.choice(([FaultKind.WIPE], [nb, sb], [nb], [sb]))
-    _break_disks(environment, kinds, [member for member in environment.members() if member != node])
+    break_disks(environment, kinds, [member for member in environment.members() if member != node])
     return f"{' and '.join(kind.value for kind in kinds)} on every member except {node}"
 
 

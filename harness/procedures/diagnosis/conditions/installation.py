@@ -15,6 +15,12 @@ from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.wrong_values import UNEXPLAINED_STATE
 from harness.procedures.diagnosis.servers import pods_are_listed
+from harness.procedures.diagnosis.standalone_mode import (
+    CONVERSION,
+    find_standalone_host,
+    format_conversion,
+    keeps_standalone_files,
+)
 from harness.procedures.steps.command_lines import set_env_command
 from harness.util.quoting import word
 
@@ -40,10 +46,25 @@ def detect_standalone_database(view: ClusterView, files: Files) -> Iterator[Chec
         unclustered = [report for report in reports if report.status is None and has_no_cluster(report.error)]
         if not unclustered or any(report.status is not None for report in reports):
             continue
-        if not view.node_ips and pods_are_listed(view):
+        if host := find_standalone_host(view):
+            yield _single_node_finding(view, database, unclustered, host)
+        elif not view.node_ips and pods_are_listed(view):
             yield _empty_node_ips_finding(view, database, unclustered)
         else:
             yield _standalone_finding(view, database, unclustered)
+
+
+def _single_node_finding(view: ClusterView, database: Database, unclustered: Sequence[Report], host: str) -> Check:
+    """Return the finding for a release that runs standalone databases on a single node."""
+    return Observation(
+        f"{database} is a standalone database, because {CENTRAL} has only one node",
+        "this is normal for a single node since Kube-OVN v1.17.0, but ovnswap's plans need a Raft cluster",
+        f"no action is needed unless you want to add a node or restore a backup. In that case, {CONVERSION}",
+        format_conversion(view, host),
+        tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
+        databases=(database.value,),
+        forbids_all=True,
+    )
 
 
 def _standalone_finding(view: ClusterView, database: Database, unclustered: Sequence[Report]) -> Check:
@@ -64,7 +85,8 @@ def _standalone_finding(view: ClusterView, database: Database, unclustered: Sequ
         f"{database} is not running as a clustered database on {names}",
         "a standalone database has no replicas and no members to change",
         "back up the file and check whether it is standalone; in a recovery, "
-        "the first node in NODE_IPS bootstraps a cluster from its standalone file when its pod starts",
+        "the first node in NODE_IPS bootstraps a cluster from its standalone file when its pod starts"
+        + (", provided that NODE_IPS has several entries" if keeps_standalone_files(view) else ""),
         tuple(
             advice_commands.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
             for report in unclustered

@@ -8,9 +8,11 @@ from harness.cluster.database_copy import all_copies
 from harness.cluster.evidence import FailureCause, StartFailure
 from harness.cluster.file_states import FileState
 from harness.cluster.preflight import Cause, Check
+from harness.cluster.rejected_files import is_file_rejected
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.diagnosis.standalone_mode import CONVERSION, find_standalone_host, format_conversion
 from harness.util.phrases import join_names
 
 _OUTAGE_FINDING_IDS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "ROLLOUT", "label")
@@ -64,6 +66,9 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
         nodes = _name_nodes([node for node, _ in unlisted])
         description = f"NODE_IPS lacks the address of {nodes}; either the addresses or NODE_IPS have changed"
         return OutageCause(description, evidence=_quote_logs(unlisted))
+    if (mixed := _find_failures(view, FailureCause.MIXED_STORAGE)) and (host := find_standalone_host(view)):
+        remedy = Remedy(CONVERSION, format_conversion(view, host))
+        return OutageCause(f"{view.name_at(host)} has both standalone and Raft files", remedy, _quote_logs(mixed))
     if (damage := _find_damage(view, files)).description:
         return damage
     unread = _find_nodes_with_unread_logs(view)
@@ -93,6 +98,8 @@ def _find_damage(view: ClusterView, files: Files) -> OutageCause:
     for node, node_files in files.items():
         for problem in (problem for problem in node_files.problems if problem.state is FileState.DAMAGED):
             for database in (database for database in DATABASES if database.file == problem.name):
+                if problem.is_zero_tail and not is_file_rejected(view, node_files, database, node):
+                    continue
                 damaged.append((node, database.value))
                 evidence.append(f"{node}: {problem}")
     nodes = {db: [node for node, name in damaged if name == db.value] for db in DATABASES}

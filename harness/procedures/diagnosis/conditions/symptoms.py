@@ -7,7 +7,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.evidence import Symptom, SymptomKind
 from harness.cluster.file_checks import NOT_LISTED, get_file_damage
 from harness.cluster.installation import CONTAINER_DIRECTORY
+from harness.cluster.kube_ovn_releases import parse_release, probes_check_files
 from harness.cluster.preflight import REFUSED, Check, OutputRequest
+from harness.cluster.running_releases import find_central_releases
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -44,6 +46,9 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
     The finding blocks all plans except a repair that does not restart that member from its file.
     """
     why = "the server runs from memory, and cannot start from this file when its pod restarts"
+    deadline = _find_restart_deadline(view)
+    if deadline:
+        why += f"; the liveness probe restarts the pod about {deadline} seconds after the damage"
     damaged = [report for report in view.reports if get_file_damage(report.status)]
     is_repairable = len({report.node for report in damaged}) == 1
     for report in damaged:
@@ -65,9 +70,10 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
         is_needed = _is_needed_for_quorum(view, report_host(view, report))
         if not is_repairable or is_needed or can_repair_restart_leader(view, node):
             compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
+            when = " now, before the liveness probe restarts it" if deadline else ""
             finding = replace(
                 finding,
-                todo="do not restart any pod; make the server rewrite its file, then check the file again",
+                todo=f"do not restart any pod; make the server rewrite its file{when}, then check the file again",
                 commands=(advice_commands.in_pod(view, node, compact), _check_file_command(view, database, node)),
             )
         yield finding
@@ -82,6 +88,12 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
+
+
+def _find_restart_deadline(view: ClusterView) -> int | None:
+    """Return the seconds for which the charts' liveness probe tolerates a damaged file, or None if it ignores files."""
+    releases = filter(probes_check_files, find_central_releases(view))
+    return min((150 if parse_release(release) >= (17, 0) else 75 for release in releases), default=None)
 
 
 def can_repair_restart_leader(view: ClusterView, node: str) -> bool:

@@ -10,6 +10,7 @@ from harness.cluster.view import Fact
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis.advice_forecast import describe_stall, must_pause_before
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.diagnosis.standalone_mode import keeps_standalone_files
 from harness.procedures.steps import PauseRollout, SetEnv
 from harness.procedures.steps.command_lines import query_all_statuses, set_env_command
 from harness.util.phrases import join_names
@@ -43,8 +44,13 @@ def detect_unexplained_state(view: ClusterView, files: Files) -> Iterator[Check]
 
 @condition("invalid-node-ips")
 def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report entries in NODE_IPS that are not IP addresses, such as node names."""
+    """Report entries in NODE_IPS that are not IP addresses, such as node names and empty entries."""
     invalid = [entry for entry in view.node_ips if not is_ip(entry)]
+    central = view.workload(CENTRAL)
+    listed = central.env.get("NODE_IPS", "") if central is not None else ""
+    # Since v1.17.0, the start script counts the entries to select its mode, and rejects an empty one.
+    if "," in listed and keeps_standalone_files(view):
+        invalid += ["" for entry in listed.split(",") if not entry.strip()]
     if not invalid or not view.knows(Fact.NODE_IPS):
         return
     addresses = _infer_addresses(view)
@@ -66,12 +72,17 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     if not addresses and view.from_input and not view.reports:
         query = query_all_statuses(Database.NB, view.namespace)
         remedy = request_output((query,), ". It shows the addresses that NODE_IPS must list")
+    if invalid[0]:
+        problem = f"contains {invalid[0]!r}, which is not an IP address"
+        why = "a pod cannot start unless NODE_IPS lists its address, and it finds the other members through this list"
+    else:
+        problem, why = "has an empty entry", "since Kube-OVN v1.17.0, no pod can start with such a list"
     yield Observation(
-        f"NODE_IPS of deployment/{CENTRAL} contains {invalid[0]!r}, which is not an IP address",
-        "a pod cannot start unless NODE_IPS lists its address, and it finds the other members through this list",
+        f"NODE_IPS of deployment/{CENTRAL} {problem}",
+        why,
         remedy.text,
         remedy.commands,
-        (f"NODE_IPS: {join_list(view.node_ips)!r}",),
+        (f"NODE_IPS: {listed or join_list(view.node_ips)!r}",),
         forbids_all=True,
         advice=remedy.kind,
     )
