@@ -4,6 +4,7 @@ Unsupported modes, such as a single server on a volume or a hosted control plane
 identifies them. These functions are pure, so the object can come from an API server or a file.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, placement
@@ -15,6 +16,9 @@ from harness.errors import Refused
 
 CONTAINER_DIRECTORY = "/etc/ovn"
 """The database directory inside the container. It is the same in every release."""
+
+_DATABASE_CONTAINERS = ("ovn-nb", "ovn-sb")
+"""The containers that Kube-OVN's master branch adds to ovn-central, together with ovn-northd."""
 
 SUPPORTED_MODE = "plans need a Raft cluster with a fixed list of node addresses and its data on the nodes' disks"
 
@@ -42,6 +46,7 @@ def parse_installation(item: Object, nodes: list[Object], uid: str) -> Installat
         raise hosted_control_plane_error(item["metadata"].get("namespace", ""))
     template = item["spec"]["template"]["spec"]
     container = container_named(template, CENTRAL)
+    _check_containers([each["name"] for each in template["containers"]])
     _check_mode(item, container)
     image = str(container.get("image", ""))
     return Installation(
@@ -62,6 +67,17 @@ def hosted_control_plane_error(namespace: str) -> Refused:
         "no membership change is needed to replace a node, because the pods keep their names and volumes when they move"
     )
     return Refused(seen, why=SUPPORTED_MODE, todo=todo)
+
+
+def _check_containers(names: Collection[str]) -> None:
+    """Raise :class:`Refused` if ``names``, the containers of ovn-central, include one for each database."""
+    if all(name in names for name in _DATABASE_CONTAINERS):
+        raise Refused(
+            f"deployment/{CENTRAL} runs its databases in the separate containers {' and '.join(_DATABASE_CONTAINERS)}",
+            why="ovnswap supports only the single container of Kube-OVN v1.17 and earlier, and would update NODE_IPS "
+            "only there",
+            todo="upgrade ovnswap, or change the membership manually and set NODE_IPS in every container",
+        )
 
 
 def _check_mode(item: Object, container: Object) -> None:

@@ -88,6 +88,10 @@ def test_discovery_refuses_nodes_with_different_label_values() -> None:
     ("edit", "expected"),
     [
         (_env("OVN_CENTRAL_MODE", "single"), "single replica"),
+        (
+            lambda item: _template(item)["containers"].extend({"name": name} for name in ("ovn-nb", "ovn-sb")),
+            "separate containers ovn-nb and ovn-sb",
+        ),
         (_env("NODE_IPS", ""), "empty NODE_IPS"),
         (_env("DB_CLUSTER_ADDR", "x"), "DB_CLUSTER_ADDR"),
         (lambda item: item["spec"].update(strategy={"type": "Recreate"}), "single replica"),

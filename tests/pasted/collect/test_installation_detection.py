@@ -141,6 +141,23 @@ def test_single_replica_on_persistent_volume_is_diagnosed_as_unsupported_mode(pr
     assert mentions(findings[0].seen, "replica", "volume")
 
 
+@pytest.mark.parametrize(
+    ("added", "is_refused"), [(("ovn-nb", "ovn-sb", "ovn-northd"), True), (("log-shipper", "ovn-exporter"), False)]
+)
+def test_plan_is_refused_only_if_databases_have_separate_containers(
+    printed: Callable[..., str], added: tuple[str, ...], is_refused: bool
+) -> None:
+    def add_containers(objects: Objects) -> None:
+        containers = find_central(objects)["spec"]["template"]["spec"]["containers"]
+        containers += [{**copy.deepcopy(containers[0]), "name": name} for name in added]
+
+    view = read_cluster([Text("a", printed(add_containers))]).view
+    refusals = guarded.replace(view, B, D).refusals
+    assert [check.id for check in refusals] == ["unsupported-mode"] * is_refused
+    assert all(mentions(check.seen, "ovn-nb", "ovn-sb") for check in refusals)
+    assert ("unsupported-mode" in {check.id for check in diagnose(view)}) == is_refused
+
+
 def test_read_cluster_refuses_hosted_control_plane(printed: Callable[..., str]) -> None:
     def use_statefulset(objects: Objects) -> None:
         workload = find_central(objects)
