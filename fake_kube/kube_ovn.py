@@ -1,6 +1,7 @@
 """The Kube-OVN objects that a membership change affects.
 
 ``kube_ovn.json`` holds the workloads as rendered by the chart (kubeovn/kube-ovn, charts/kube-ovn/templates).
+``ci/upstream/charts.py`` compares them with both charts.
 """
 
 import json
@@ -62,17 +63,10 @@ def install(
         extra_workloads=extra_workloads,
         image=f"docker.io/kubeovn/kube-ovn:{profile.release}",
         directory=directory,
+        chart_v2=chart_v2,
         version_compatibility=version_compatibility,
     )
     for item in manifests if clients else manifests[:1]:
-        if chart_v2:
-            # Use the selectors of charts/kube-ovn-v2. The pods keep their app label, but the workload does not select
-            # on it.
-            app = item["spec"]["selector"]["matchLabels"]["app"]
-            name = f"kube-ovn-{app}" if app.startswith("ovs") else app
-            selector_labels = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "kube-ovn"}
-            item["spec"]["selector"]["matchLabels"] = selector_labels
-            item["spec"]["template"]["metadata"]["labels"] |= selector_labels
         cluster.store.create(item["kind"], cluster.namespace, item)
 
 
@@ -86,6 +80,7 @@ def workloads(
     extra_workloads: bool | Collection[str] = False,
     image: str = "",
     directory: str = DATABASE_DIRECTORY,
+    chart_v2: bool = False,
     version_compatibility: str = "",
 ) -> list[Object]:
     """Return the manifests of ovn-central and of the workloads that connect to its databases, with ovn-central first.
@@ -104,29 +99,58 @@ def workloads(
     manifests = render_chart(ips, image, directory)
     central = manifests[CENTRAL]["spec"]
     central["replicas"] = manifests[CONTROLLER]["spec"]["replicas"] = members
-    pod, (key, value) = central["template"]["spec"], label
+    pod = central["template"]["spec"]
     pod["containers"][0]["livenessProbe"]["failureThreshold"] = profile.liveness_failures
     if version_compatibility:
         pod["containers"][0]["env"].append({"name": VERSION_COMPATIBILITY, "value": version_compatibility})
-    if profile.affinity if placement is None else placement == "affinity":
+    uses_affinity = profile.affinity if placement is None else placement == "affinity"
+    _require_label(manifests[CENTRAL], label, uses_affinity=uses_affinity)
+    if placement is None and chart_v2 and profile.chart_v2_repeats_label:
+        _require_label(manifests[CENTRAL], label, uses_affinity=False)
+    _require_label(manifests[IC_CONTROLLER], label, uses_affinity=profile.monitor_uses_affinity)
+    if not profile.agents_see_databases:
+        ovs_pod = manifests[OVS_DAEMONSET]["spec"]["template"]["spec"]
+        del ovs_pod["volumes"][-1], ovs_pod["containers"][0]["volumeMounts"][-1]
+    if not profile.ovs_surge:
+        for name in (OVS_DAEMONSET, OVS_DPDK):
+            manifests[name]["spec"]["updateStrategy"] = {"type": "OnDelete"}
+    extra = (IC_CONTROLLER, OVS_DPDK) if extra_workloads is True else extra_workloads or ()
+    if not profile.has_ic_controller:
+        del manifests[IC_CONTROLLER]
+    chosen = {CENTRAL, OVS_DAEMONSET, CONTROLLER, *extra}
+    return _finish([item for name, item in manifests.items() if name in chosen], profile, chart_v2=chart_v2)
+
+
+def _require_label(workload: Object, label: tuple[str, str], *, uses_affinity: bool) -> None:
+    """Limit the pods of ``workload`` to the nodes that have ``label``."""
+    pod, (key, value) = workload["spec"]["template"]["spec"], label
+    if uses_affinity:
         requirement = {"operator": "In", "values": [value]} if value else {"operator": "Exists"}
         terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, **requirement}]}]}
         pod["affinity"]["nodeAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
     else:
         pod["nodeSelector"][key] = value
-    if not profile.agents_see_databases:
-        ovs_pod = manifests[OVS_DAEMONSET]["spec"]["template"]["spec"]
-        del ovs_pod["volumes"][-1], ovs_pod["containers"][0]["volumeMounts"][-1]
-    if not profile.ovs_surge:
-        manifests[OVS_DAEMONSET]["spec"]["updateStrategy"] = {"type": "OnDelete"}
-    extra = (IC_CONTROLLER, OVS_DPDK) if extra_workloads is True else extra_workloads or ()
-    if not profile.has_ic_controller:
-        del manifests[IC_CONTROLLER]
-    chosen = {CENTRAL, OVS_DAEMONSET, CONTROLLER, *extra}
-    return [_add_init_containers(item, profile) for name, item in manifests.items() if name in chosen]
 
 
-def _add_init_containers(workload: Object, profile: KubeOvnProfile) -> Object:
+def _finish(items: list[Object], profile: KubeOvnProfile, *, chart_v2: bool) -> list[Object]:
+    """Add the init containers of the release, and the selectors of the chart."""
+    for item in items:
+        _add_init_containers(item, profile)
+        if chart_v2 and item["metadata"]["name"] != IC_CONTROLLER:
+            _use_chart_v2_selector(item)
+    return items
+
+
+def _use_chart_v2_selector(workload: Object) -> None:
+    """Give ``workload`` the selector of chart v2. Its pods keep their app label, but it does not select on that."""
+    app = workload["spec"]["selector"]["matchLabels"]["app"]
+    name = f"kube-ovn-{app}" if app.startswith("ovs") else app
+    labels = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "kube-ovn"}
+    workload["spec"]["selector"]["matchLabels"] = labels
+    workload["spec"]["template"]["metadata"]["labels"] |= labels
+
+
+def _add_init_containers(workload: Object, profile: KubeOvnProfile) -> None:
     """Add the init containers that both charts give ``workload``.
 
     The model does not run them. They matter because ``kubectl set env`` also changes them, unless it names a container.
@@ -141,7 +165,6 @@ def _add_init_containers(workload: Object, profile: KubeOvnProfile) -> Object:
     fields = {key: pod["containers"][0][key] for key in shared}
     if names:
         pod["initContainers"] = [{"name": name, "command": ["true"], "resources": {}, **fields} for name in names]
-    return workload
 
 
 def render_chart(ips: str = "", image: str = "", directory: str = DATABASE_DIRECTORY) -> dict[str, Object]:
@@ -153,7 +176,9 @@ def render_chart(ips: str = "", image: str = "", directory: str = DATABASE_DIREC
     return manifests
 
 
-def auxiliary_workloads(profile: KubeOvnProfile, label: tuple[str, str] = MASTER_LABEL) -> list[Object]:
+def auxiliary_workloads(
+    profile: KubeOvnProfile, label: tuple[str, str] = MASTER_LABEL, *, chart_v2: bool = False
+) -> list[Object]:
     """Return the manifests of kube-ovn-cni, kube-ovn-pinger and kube-ovn-monitor.
 
     Every installation has these workloads. They have no OVN_DB_IPS variable, so a membership change does not edit them.
@@ -164,8 +189,10 @@ def auxiliary_workloads(profile: KubeOvnProfile, label: tuple[str, str] = MASTER
     texts[2] = texts[2].replace(IC_CONTROLLER, MONITOR)
     manifests: list[Object] = [json.loads(text) for text in texts]
     pod = manifests[2]["spec"]["template"]["spec"]
-    pod["nodeSelector"] |= dict([label])
+    manifests[2]["spec"]["strategy"]["rollingUpdate"]["maxSurge"] = 1
+    pod["tolerations"] = by_name[CONTROLLER]["spec"]["template"]["spec"]["tolerations"]
+    _require_label(manifests[2], label, uses_affinity=profile.monitor_uses_affinity)
     pod["containers"][0]["env"] = [
         variable for variable in pod["containers"][0]["env"] if variable["name"] != "OVN_DB_IPS"
     ]
-    return [_add_init_containers(item, profile) for item in manifests]
+    return _finish(manifests, profile, chart_v2=chart_v2)

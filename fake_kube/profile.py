@@ -98,6 +98,8 @@ class KubeOvnProfile:
         integrity_check: A leader deletes its database if the cluster has fewer servers than NODE_IPS lists.
         ovs_surge: The ovs-ovn DaemonSet rolls out automatically, with surge. Otherwise, its strategy is OnDelete.
         affinity: ovn-central selects its nodes with node affinity instead of a nodeSelector.
+        chart_v2_repeats_label: Chart v2 also puts that label in the nodeSelector of ovn-central.
+        monitor_uses_affinity: kube-ovn-monitor and ovn-ic-controller select the members' nodes with node affinity.
         agents_see_databases: ovs-ovn also mounts ovn-central's database directory.
         sets_version_compatibility: The start script writes a non-empty OVN_VERSION_COMPATIBILITY to the nb leader, and
             exits if that leader is not in NODE_IPS.
@@ -167,6 +169,8 @@ class KubeOvnProfile:
     health_accepts_standalone: bool = False
     selects_mode_by_files: bool = False
     kicks_duplicate_members: bool = False
+    chart_v2_repeats_label: bool = False
+    monitor_uses_affinity: bool = False
 
     @property
     def writes_header(self) -> bool:
@@ -224,6 +228,8 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         integrity_check=version in _INTEGRITY_CHECK_RELEASES,
         ovs_surge=since(12),
         affinity=since(16, branches={15: 18}),
+        chart_v2_repeats_label=since(16, 3, branches={15: 18}) and not since(17, 4, branches={16: 23}),
+        monitor_uses_affinity=since(16),
         has_ic_controller=since(12, 5, branches={11: 15}),
         agents_see_databases=not since(14),
         sets_version_compatibility=since(12, 5) and not since(16, 4, branches={15: 25}),

@@ -32,7 +32,8 @@ def prepare(cluster: LabCluster, age: float = INITIAL_CLUSTER_AGE_SECONDS) -> No
     """
     spec, store = cluster.spec, cluster.kube.store
     with cluster.guard():
-        for item in auxiliary_workloads(kube_ovn_profile(spec.versions.kube_ovn), spec.label):
+        profile = kube_ovn_profile(spec.versions.kube_ovn)
+        for item in auxiliary_workloads(profile, spec.label, chart_v2=spec.chart_v2):
             store.create(item["kind"], cluster.kube.namespace, item)
         for node in spec.node_names()[: spec.members]:
             if cluster.kube.nodes.get(node) is not None:
