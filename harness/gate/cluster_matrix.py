@@ -27,17 +27,18 @@ from harness.util.phrases import count_noun
 VERSION_PROFILES: tuple[Versions, ...] = (
     TODAY,
     Versions(kubernetes=(1, 29), kube_ovn="v1.13.15", ovs=ovs_patch_release("v1.13.15")),
-    Versions(kubernetes=(1, 34), kube_ovn="master", ovs="newest"),
+    Versions(kubernetes=(1, 34), kube_ovn="v1.16.24", ovs=ovs_patch_release("v1.16.24")),
     Versions(kubernetes=(1, 29), kube_ovn="v1.15.9", ovs=ovs_patch_release("v1.15.9")),
-    Versions(kubernetes=(1, 32), kube_ovn="v1.15.24", ovs=ovs_patch_release("v1.15.24")),
+    Versions(kubernetes=(1, 32), kube_ovn="v1.15.39", ovs=ovs_patch_release("v1.15.39")),
 )
 """The default versions of ``ovnswap gate``. The first decides the verdict, and the others can only add warnings.
 
-Each Kube-OVN release is paired with the OVS that it ships. The releases cover four ways of handling database files:
+Each Kube-OVN release is paired with the OVS that it ships. The releases cover these ways of handling database files:
 
 - The release keeps no copy of a server's cluster ID and server ID.
 - It saves these IDs in a header file (``.hdr``), from which it re-creates a lost database file.
 - It also compares the saved cluster ID with that of the running servers.
+- It rebuilds a damaged file only with a live quorum, and its probes check the files.
 - A leader deletes its database if the cluster has fewer members than NODE_IPS lists.
 
 The charts require Kubernetes 1.29 since Kube-OVN v1.14. No entry has an older Kubernetes, so each pair can be

@@ -78,7 +78,7 @@ def test_cluster_variants_cover_every_size_role_and_version(verb: str) -> None:
     for size in MEMBER_COUNTS_BY_OPERATION[verb]:
         parts = {(variant.target_role, variant.has_moved_leader) for variant in variants if variant.members == size}
         assert len(parts) == (2 if verb == "add" else 4)
-    assert {versions.ovs for versions in VERSION_PROFILES} == {"3.3.5", "3.5.4", "newest"}
+    assert {versions.ovs for versions in VERSION_PROFILES} == {"3.3.5", "3.5.4", "3.7.1"}
 
 
 @pytest.mark.parametrize(

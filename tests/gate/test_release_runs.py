@@ -6,6 +6,7 @@ from itertools import takewhile
 
 import pytest
 
+from ci.pinned import V1_13_15
 from harness.cluster import Database
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.exports import list_candidate_profiles, select_export_profiles
@@ -115,7 +116,7 @@ def test_default_releases_meet_kube_version_of_charts():
 
 @pytest.mark.parametrize(("stated", "expected"), [(None, (1, 20)), ((1, 31), (1, 31))])
 def test_runbook_without_deletion_costs_gets_old_kubernetes_unless_stated(stated, expected):
-    (subject,) = subjects_from_file(exported(), "plan.md")
+    (subject,) = subjects_from_file(exported(versions=V1_13_15), "plan.md")
     profiles = [replace(profile, kubernetes=stated or profile.kubernetes) for profile in VERSION_PROFILES]
     (deciding,) = select_export_profiles(subject, profiles[:1], list_candidate_profiles(profiles))
     assert deciding.kubernetes == expected

@@ -127,6 +127,8 @@ def test_result_names_tested_release_and_compares_whole_stall() -> None:
 
 
 def test_old_update_strategy_is_named_only_if_untested() -> None:
-    assert find_untested_branches(["v1.11.17", "v1.16.2", "master"]) == ["v1.10", "v1.12", "v1.13", "v1.14", "v1.15"]
+    assert find_untested_branches(["v1.11.17", "v1.17.6", "master"]) == [
+        *("v1.10", "v1.12", "v1.13", "v1.14", "v1.15", "v1.16")
+    ]
     assert "before v1.12.0" in describe_tested_releases(["v1.12.0", "master"])
     assert "before v1.12.0" not in describe_tested_releases(["v1.11.17"])

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from ci.pinned import V1_17_6
+from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.export.markdown import render_runbook
@@ -45,9 +46,9 @@ def upstream(name: str = "change.md") -> Subject:
     return subject
 
 
-def exported(members: int = 3) -> bytes:
+def exported(members: int = 3, versions: Versions = V1_17_6) -> bytes:
     """Return the runbook that ``ovnswap plan remove -o md`` exports."""
-    with closing(create("sim", ClusterSpec(members=members, spares=1, versions=V1_17_6))) as lab:
+    with closing(create("sim", ClusterSpec(members=members, spares=1, versions=versions))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
         return render_runbook(plan, plan.forecast(view), view).encode()
