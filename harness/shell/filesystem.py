@@ -186,7 +186,11 @@ class MachineTree(FileTree):
             return self._machine.disks.get(database, b"damaged")
         if header is not None:
             return self._machine.headers.get(header, b"")
-        return super().read(path) if super().is_file(path) else b""
+        if super().is_file(path):
+            return super().read(path)
+        folder, name = posixpath.split(path)
+        renamed = self._machine.renamed_files.get(name) if folder == self._directory else None
+        return renamed if renamed is not None else b""
 
     def write(self, path: str, content: FileContent) -> None:
         """Write a file.

@@ -2,10 +2,11 @@
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_15, V1_17_6
 from harness.cluster import Database
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -20,8 +21,8 @@ A, B, C = NODES = SPEC.node_names()[:3]
 
 
 @pytest.fixture
-def environment(tmp_path, monkeypatch) -> CliEnvironment:
-    return CliEnvironment(SPEC, 1, tmp_path, monkeypatch)
+def environment(request, tmp_path, monkeypatch) -> CliEnvironment:
+    return CliEnvironment(replace(SPEC, versions=getattr(request, "param", V1_17_6)), 1, tmp_path, monkeypatch)
 
 
 def write_rows(environment: CliEnvironment) -> set[str]:
@@ -59,6 +60,8 @@ def test_recover_can_use_renamed_old_database_file_although_cluster_has_leader(
     assert lab.view().cluster_id(NB) == cluster, "repeating the command should not rebuild the cluster again"
 
 
+# Later releases restart two rival leaders, so the leader that the test selects could be that of either cluster.
+@pytest.mark.parametrize("environment", [V1_13_15], ids=["v1.13.15"], indirect=True)
 def test_recover_backs_up_second_cluster_and_later_suggests_that_backup_if_all_files_are_lost(
     environment: CliEnvironment,
 ) -> None:

@@ -230,7 +230,9 @@ def test_recover_error_explains_why_no_copy_was_found():
     nothing = recover_error(replace(view, nodes=nodes), (B, C), ())
     assert mentions(nothing.seen, "nb", "sb")
     assert not mentions(nothing.seen, A), "no file is reported as unreadable"
-    assert re.search(r'NODE_IPS="172\.18\.0\.3"; \(\d\) kubectl scale', nothing.todo)
+    # Since v1.17.0, a single address would start standalone databases, into which no backup can be restored.
+    assert re.findall(r'NODE_IPS="(.*?)"', nothing.todo) == ["172.18.0.3,172.18.0.3", "172.18.0.3"]
+    assert re.search(r'NODE_IPS="[^"]*"; \(\d\) kubectl scale', nothing.todo)
     assert nothing.todo.endswith("ovnswap plan restore FILE")
 
 

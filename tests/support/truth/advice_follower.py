@@ -133,6 +133,8 @@ def parse_advice(out: str) -> list[Advice]:
 
 def requested_commands(result: CliResult) -> list[str]:
     """Return the commands whose output ovnswap asks the operator to add to the input."""
+    if SALVAGE.search(result.out + result.err):
+        return []  # The node's files are read again only after the salvage.
     if script := NODE_SCRIPT.search(last_error(result.err) or result.out.partition("\n\n")[0]):
         return [script[0]]
     if request := INLINE_OUTPUT_REQUEST.search(last_error(result.err)):
@@ -427,7 +429,7 @@ class AdviceFollower:
         self.note_change()
         result = run_on_node(lab, node, command)
         self.note(f"$ (on {node}) {command} -> {result.code} {result.out}")
-        # The simulator does not see the files that its shell creates.
+        # Each emulated shell has its own files, so give the new file to the machine that they share.
         content = run_on_node(lab, node, f"cat {lab.spec.directory}/{file}").out
         lab.machines.require_machine(node).renamed_files[file] = as_disk(content.encode())
 
