@@ -72,6 +72,8 @@ def test_upgrade_raises_if_rejected_or_unknown(chart: str, options: str, error: 
         (V1, "OVN_CENTRAL_MODE=single"),
         (V1, "installMode=dataPlaneOnly"),
         (V1, "networking.ENABLE_SSL=true"),
+        (V1, "networking.TLS_CURVE_PREFERENCES={X25519}"),
+        (V2, "networking.tlsCurvePreferences={X25519}"),
         (V1, "ovn-central.hcp.enabled=true"),
         (V1, "ovn-central.limits.memory=64Mi"),
         (V1, "ovn-central.nodeSelector.infra="),
@@ -86,6 +88,12 @@ def test_upgrade_raises_if_rejected_or_unknown(chart: str, options: str, error: 
 def test_value_that_affects_central_is_not_simulated(chart: str, assignment: str) -> None:
     name = assignment.partition("=")[0].partition("[")[0].removesuffix(".infra")
     assert name in describe(f"--set {assignment}", chart)
+
+
+@pytest.mark.parametrize(("chart", "name"), [(V1, "networking.TLS_MIN_VERSION"), (V2, "networking.tlsMinVersion")])
+@pytest.mark.parametrize(("release", "is_change"), [("v1.17.4", True), ("v1.17.5", False)])
+def test_tls_13_is_change_only_before_it_became_default(chart: str, name: str, release: str, is_change: bool) -> None:
+    assert (name in describe(f"--set {name}=TLS13", chart, healthy(3).kube_ovn(release).view())) == is_change
 
 
 @pytest.mark.parametrize(

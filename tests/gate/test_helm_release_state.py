@@ -3,10 +3,12 @@
 import re
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
@@ -20,7 +22,10 @@ pytestmark = pytest.mark.slow
 OK, FAILED, INCONCLUSIVE = ExitCode.OK, ExitCode.FAILED, ExitCode.INCONCLUSIVE
 NEW, OLD = TODAY.kube_ovn, "v1.12.30"
 SPEC = ClusterSpec(versions=TODAY, spares=1)
-UPGRADED = replace(SPEC, version_compatibility="24.03")
+WITH_VARIABLE = V1_16_2.kube_ovn
+"""A release whose charts still have OVN_VERSION_COMPATIBILITY."""
+NEVER_UPGRADED = replace(SPEC, versions=V1_16_2)
+UPGRADED = replace(NEVER_UPGRADED, version_compatibility="24.03")
 NODES, (A, B, C, D) = SPEC.node_names(), SPEC.addresses()
 KUBECTL = "kubectl -n kube-system"
 ROLLOUT = f"{KUBECTL} rollout status deploy/ovn-central --timeout=10m"
@@ -33,6 +38,9 @@ def upgrade(*addresses: str, release: str = NEW, chart: str = "kube-ovn") -> str
     key = "MASTER_NODES" if chart == "kube-ovn" else "masterNodes"
     members = "\\,".join(addresses or (A, B, C))
     return f"helm upgrade cni kubeovn/{chart} -n kube-system --version {release} --reuse-values --set '{key}={members}'"
+
+
+upgrade_with_variable = partial(upgrade, release=WITH_VARIABLE)
 
 
 def write(directory: Path, commands: str, name: str = "change.sh") -> Path:
@@ -93,10 +101,11 @@ KNOWN = replace(SPEC, has_tls=False)
         (KNOWN, f"{upgrade()} --rollback-on-failure", [REVISION]),
         (KNOWN, f"{upgrade()} --wait", []),
         (KNOWN, f"{upgrade()}\n{upgrade()} --atomic", []),
-        (SPEC, upgrade(), ["no restart by Helm"]),
-        (SPEC, upgrade(chart="kube-ovn-v2"), []),
-        (SPEC, f"{upgrade(C, B, A)} --server-side=false", []),
-        (UPGRADED, upgrade(), []),
+        (SPEC, upgrade(), []),
+        (NEVER_UPGRADED, upgrade_with_variable(), ["no restart by Helm"]),
+        (NEVER_UPGRADED, upgrade_with_variable(chart="kube-ovn-v2"), []),
+        (NEVER_UPGRADED, f"{upgrade_with_variable(C, B, A)} --server-side=false", []),
+        (UPGRADED, upgrade_with_variable(), []),
         (on_release(SPEC, OLD), upgrade(release=OLD), ["stored replicaCount"]),
         (on_release(SPEC, OLD), f"{upgrade(release=OLD)} --set replicaCount=3", []),
     ],
@@ -120,10 +129,10 @@ def test_pass_prints_conflict_and_rollback_under_limits(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("spec", "commands", "code"),
     [
-        (UPGRADED, f"{upgrade()} --wait && {DELETE}", FAILED),
-        (UPGRADED, f"{upgrade()} --wait\n{ROLLOUT}\n{DELETE}", OK),
-        (UPGRADED, f"{upgrade(chart='kube-ovn-v2')} --wait && {DELETE}", OK),
-        (SPEC, f"{upgrade()} --wait && {DELETE}", OK),
+        (UPGRADED, f"{upgrade_with_variable()} --wait && {DELETE}", FAILED),
+        (UPGRADED, f"{upgrade_with_variable()} --wait\n{ROLLOUT}\n{DELETE}", OK),
+        (UPGRADED, f"{upgrade_with_variable(chart='kube-ovn-v2')} --wait && {DELETE}", OK),
+        (NEVER_UPGRADED, f"{upgrade_with_variable()} --wait && {DELETE}", OK),
     ],
     ids=["restarted", "awaited", "chart-v2", "never-upgraded"],
 )
@@ -139,13 +148,18 @@ def test_gate_simulates_restart_by_unchanged_upgrade(
 @pytest.mark.parametrize(
     ("release", "commands", "value"),
     [
-        (NEW, upgrade(), ""),
+        (NEW, upgrade(), "24.03"),
+        (WITH_VARIABLE, upgrade_with_variable(), ""),
         ("v1.13.0", upgrade(release="v1.13.0"), ""),
         (OLD, upgrade(release=OLD), "24.03"),
-        (NEW, f"{upgrade()} --atomic --timeout 3s || true", "24.03"),
-        (NEW, f"{upgrade()}\n{ROLLOUT}\n{upgrade(C, B, A)} --atomic --timeout 3s || true", ""),
+        (WITH_VARIABLE, f"{upgrade_with_variable()} --atomic --timeout 3s || true", "24.03"),
+        (
+            WITH_VARIABLE,
+            f"{upgrade_with_variable()}\n{ROLLOUT}\n{upgrade_with_variable(C, B, A)} --atomic --timeout 3s || true",
+            "",
+        ),
     ],
-    ids=["newest", "first-that-empties", "v1.12", "rolled-back", "rolled-back-to-empty"],
+    ids=["without-variable", "with-variable", "first-that-empties", "v1.12", "rolled-back", "rolled-back-to-empty"],
 )
 def test_upgrade_and_rollback_set_version_compatibility(
     tmp_path: Path, release: str, commands: str, value: str
@@ -160,7 +174,9 @@ def test_upgrade_and_rollback_set_version_compatibility(
 
 def test_upgrade_changes_list_and_variable_in_one_rollout(tmp_path: Path) -> None:
     query = f"{KUBECTL} get replicaset -l app=ovn-central -o name"
-    run = run_script(write(tmp_path, f"{upgrade(C, B, A)}\n{ROLLOUT}\n{query}"), UPGRADED, execution_method=INTERPRETED)
+    run = run_script(
+        write(tmp_path, f"{upgrade_with_variable(C, B, A)}\n{ROLLOUT}\n{query}"), UPGRADED, execution_method=INTERPRETED
+    )
     assert run.output.count("replicaset.apps/ovn-central-") == 2, run.output
 
 
@@ -184,11 +200,11 @@ def test_gate_checks_replica_count_of_v1_12(tmp_path: Path, commands: str, code:
 @pytest.mark.parametrize(
     ("spec", "command", "code"),
     [
-        (UPGRADED, upgrade(A, B, C, D), OK),
-        (replace(UPGRADED, chart_v2=True), upgrade(A, B, C, D, chart="kube-ovn-v2"), OK),
+        (UPGRADED, upgrade_with_variable(A, B, C, D), OK),
+        (replace(UPGRADED, chart_v2=True), upgrade_with_variable(A, B, C, D, chart="kube-ovn-v2"), OK),
         (on_release(SPEC, OLD), f"{upgrade(A, B, C, D, release=OLD)} --set replicaCount=4", OK),
         (on_release(SPEC, OLD), upgrade(A, B, C, D, release=OLD), INCONCLUSIVE),
-        (UPGRADED, upgrade(A, B, C), FAILED),
+        (UPGRADED, upgrade_with_variable(A, B, C), FAILED),
     ],
     ids=["chart-v1", "chart-v2", "v1.12", "v1.12-with-stored-count", "old-list"],
 )

@@ -8,12 +8,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from harness.cluster.kube_ovn_releases import parse_release
 from harness.emulator.helm.command import HelmCommand, UnsupportedHelmInput
 from harness.emulator.helm.values import FileReader, parse_values_file
 from harness.shell.cmdline.effects import find_release
 
 CHART_FILES = ("Chart.yaml", "values.yaml")
 
+_FIRST_RELEASE_WITH_TLS_13 = (17, 5)
 _CHART_NAME = re.compile(r"(?:^|/)(?P<name>kube-ovn(?:-v2)?)(?:-v?\d[^/]*|[:@][^/]*|\.tgz)?/*$")
 
 
@@ -31,6 +33,7 @@ class ChartKeys:
         defaults: The other values that ovn-central's template uses, and the nonempty defaults in ``central``.
         harmless: The values in ``central`` that do not reach the pods, or only apply in a mode that is reported itself.
         images: The sections that override the image of a workload that the lab has.
+        tls_13_defaults: The entries of ``defaults`` that changed when TLS 1.3 became the default.
     """
 
     members: str
@@ -41,6 +44,13 @@ class ChartKeys:
     defaults: Mapping[str, object]
     harmless: tuple[str, ...]
     images: tuple[str, ...] = ()
+    tls_13_defaults: Mapping[str, object] = field(default_factory=dict)
+
+    def get_defaults(self, release: str) -> Mapping[str, object]:
+        """Return the defaults of the chart of the Kube-OVN ``release``."""
+        if parse_release(release) >= _FIRST_RELEASE_WITH_TLS_13:
+            return {**self.defaults, **self.tls_13_defaults}
+        return self.defaults
 
 
 IMAGE_TAG = "global.images.kubeovn.tag"
@@ -70,6 +80,7 @@ CHART_V1 = ChartKeys(
         "networking.OVN_NORTHD_PROBE_INTERVAL": 5000,
         "networking.PROBE_INTERVAL": 180000,
         "networking.TLS_CIPHER_SUITES": [],
+        "networking.TLS_CURVE_PREFERENCES": [],
         "networking.TLS_MAX_VERSION": "",
         "networking.TLS_MIN_VERSION": "",
         "ovn-central.hcp.enabled": False,
@@ -79,6 +90,11 @@ CHART_V1 = ChartKeys(
         "ovn-central.tolerations": [{"effect": effect, "operator": "Exists"} for effect in ("NoSchedule", "NoExecute")],
     },
     harmless=("service", "storage", *(f"hcp.{name}" for name in _HOSTED_MODE_SETTINGS)),
+    tls_13_defaults={
+        "networking.TLS_CURVE_PREFERENCES": ["X25519MLKEM768"],
+        "networking.TLS_MAX_VERSION": "TLS13",
+        "networking.TLS_MIN_VERSION": "TLS13",
+    },
 )
 CHART_V2 = ChartKeys(
     members="masterNodes",
@@ -91,12 +107,17 @@ CHART_V2 = ChartKeys(
         "central.ovnLeaderProbeInterval": 5,
         "central.ovnNorthdNThreads": 1,
         "central.ovnNorthdProbeInterval": 5000,
+        "central.tolerations": [
+            *({"effect": effect, "operator": "Exists"} for effect in ("NoSchedule", "NoExecute")),
+            {"key": "CriticalAddonsOnly", "operator": "Exists"},
+        ],
         "central.resources": {"requests": _REQUESTS, "limits": _LIMITS},
         "features.ENABLE_BIND_LOCAL_IP": True,
         "features.enableOvnIpsec": False,
         "logging.directory": "/var/log",
         "networking.enableCompact": False,
         "networking.tlsCipherSuites": [],
+        "networking.tlsCurvePreferences": [],
         "networking.tlsMaxVersion": "",
         "networking.tlsMinVersion": "",
         "ovsOvn.probeInterval": 180000,
@@ -104,6 +125,11 @@ CHART_V2 = ChartKeys(
     },
     harmless=("annotations", "labels", "image", *(f"hcp.{name}" for name in _HOSTED_MODE_SETTINGS)),
     images=("central.image", "controller.image", "ovsOvn.image", "agent.image"),
+    tls_13_defaults={
+        "networking.tlsCurvePreferences": ["X25519MLKEM768"],
+        "networking.tlsMaxVersion": "TLS13",
+        "networking.tlsMinVersion": "TLS13",
+    },
 )
 
 _KEYS_BY_NAME = {"kube-ovn": CHART_V1, "kube-ovn-v2": CHART_V2}

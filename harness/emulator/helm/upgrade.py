@@ -268,7 +268,7 @@ class ChartUpgrade:
         defaults: _Settings = {}
         settings: _Settings = {}
         values = self._merged_values
-        for name, default in keys.defaults.items():
+        for name, default in keys.get_defaults(view.versions.kube_ovn).items():
             path = tuple(name.split("."))
             defaults |= _flatten(default, path)
             settings |= _flatten(_override(default, _look_up(values, name)), path)

@@ -4,6 +4,7 @@ import base64
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from fake_kube.profile import kube_ovn_profile
 from fake_kube.start_script import VERSION_COMPATIBILITY
 from harness.cluster import CENTRAL, ClusterView, kube_objects
 from harness.cluster.addresses import join_list
@@ -166,7 +167,9 @@ class HelmRelease:
             yield _NO_RESTART
 
     def _empties_compatibility(self, upgrade: ChartUpgrade) -> bool:
-        return upgrade.empties_version_compatibility(self._cluster.spec.versions.kube_ovn)
+        release = self._cluster.spec.versions.kube_ovn
+        # The charts lost the variable together with the start script, so later upgrades do not change it.
+        return kube_ovn_profile(release).sets_version_compatibility and upgrade.empties_version_compatibility(release)
 
     def _set_compatibility(self, value: str) -> None:
         """Set OVN_VERSION_COMPATIBILITY in ovn-central. A new value restarts every member."""
