@@ -69,9 +69,13 @@ def hosted_control_plane_error(namespace: str) -> Refused:
     return Refused(seen, why=SUPPORTED_MODE, todo=todo)
 
 
+def has_database_containers(names: Collection[str]) -> bool:
+    """Check whether ``names``, the containers of ovn-central, include one for each database."""
+    return all(name in names for name in _DATABASE_CONTAINERS)
+
+
 def _check_containers(names: Collection[str]) -> None:
-    """Raise :class:`Refused` if ``names``, the containers of ovn-central, include one for each database."""
-    if all(name in names for name in _DATABASE_CONTAINERS):
+    if has_database_containers(names):
         raise Refused(
             f"deployment/{CENTRAL} runs its databases in the separate containers {' and '.join(_DATABASE_CONTAINERS)}",
             why="ovnswap supports only the single container of Kube-OVN v1.17 and earlier, and would update NODE_IPS "

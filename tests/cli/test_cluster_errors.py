@@ -39,6 +39,22 @@ def cluster_options(server: ApiServer, tmp_path: Path) -> tuple[str, ...]:
     return ("--backend", "kube", "--kubeconfig", str(config), "--context", "lab", "--allow-cluster", UID)
 
 
+@pytest.mark.parametrize(
+    "command",
+    [("status",), ("plan", "remove", "n2"), ("apply", "remove", "n2", "--yes")],
+    ids=lambda words: words[0],
+)
+def test_command_refuses_separate_database_containers(
+    server: ApiServer, cluster_options: tuple[str, ...], command: tuple[str, ...]
+) -> None:
+    central = deployment()
+    central["spec"]["template"]["spec"]["containers"] += [{"name": name} for name in ("ovn-nb", "ovn-sb", "ovn-northd")]
+    server.put(DEPLOYMENT, central)
+    result = ovnswap(*command, *cluster_options)
+    assert result.exit_code == ExitCode.REFUSED
+    assert mentions(error_of(result, Refused).seen, "ovn-nb", "ovn-sb")
+
+
 def test_status_rejects_missing_kubeconfig(tmp_path: Path) -> None:
     missing = ("--kubeconfig", str(tmp_path / "nowhere"), "--context", "lab", "--allow-cluster", UID)
     result = ovnswap("status", "--backend", "kube", *missing)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload, saved_fields
 from harness.cluster.client_lists import is_unused
+from harness.cluster.installation import has_database_containers
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
@@ -99,7 +100,8 @@ def _check_central(view: ClusterView, central: Workload) -> Iterator[Check]:
         why = f"the plan sets minReadySeconds to {BRAKE}, and Kubernetes requires a longer deadline"
         todo = _build_patch_command(view, '{"spec":{"progressDeadlineSeconds":600}}')
         yield Check(DEPLOYMENT, REFUSED, seen, why, todo)
-    if settings.has_readiness_probe is False:
+    # With a container for each database, the main container has no probe. That layout has its own refusal.
+    if settings.has_readiness_probe is False and not has_database_containers(central.other_addresses or ()):
         why = "a pod without a running server would count as Ready, so Kubernetes could delete a healthy member instead"
         yield Check(DEPLOYMENT, REFUSED, f"{central.ref} has no readiness probe", why, from_chart)
     if settings.has_one_pod_per_node is False:

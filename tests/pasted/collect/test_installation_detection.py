@@ -150,6 +150,8 @@ def test_plan_is_refused_only_if_databases_have_separate_containers(
     def add_containers(objects: Objects) -> None:
         containers = find_central(objects)["spec"]["template"]["spec"]["containers"]
         containers += [{**copy.deepcopy(containers[0]), "name": name} for name in added]
+        if is_refused:
+            del containers[0]["readinessProbe"]  # Only the added containers have probes in this layout.
 
     view = read_cluster([Text("a", printed(add_containers))]).view
     refusals = guarded.replace(view, B, D).refusals
