@@ -401,6 +401,8 @@ def _describe_expected(argv: list[str]) -> str:
 
     best = max(COMMAND_FORMS, key=shared)
     is_near = shared(best) > (argv[0] == "kubectl")
+    if is_near and best.example.startswith("kubectl ko "):
+        return f"a command such as: {best.example} (since Kube-OVN v1.17: {best.example.replace(' ko ', ' ko db ')})"
     return (
         f"a command such as: {best.example}"
         if is_near

@@ -3,6 +3,7 @@
 import os
 import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -60,9 +61,9 @@ def test_manual_removal_stops_safely_if_node_is_lost(fault):
     assert (run.code, run.failures) == (1, ()), run.output
 
 
-def run_on_current_release(*faults: str) -> ScriptRun:
-    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=V1_16_2), ())
-    return run_script(ENGLISH, spec, [PlannedFault.parse(fault) for fault in faults])
+def run_on_current_release(*faults: str, page: Path = ENGLISH) -> ScriptRun:
+    spec = infer_program_cluster(page, ClusterSpec(versions=V1_16_2), ())
+    return run_script(page, spec, [PlannedFault.parse(fault) for fault in faults])
 
 
 def test_manual_removal_has_expected_number_of_changes():
@@ -95,15 +96,26 @@ def test_manual_removal_leaves_rollout_paused_if_node_is_lost_during_pause(node)
     assert run.output.endswith("timed out: is_healthy\n")
 
 
-def test_manual_removal_resumes_rollout_if_old_pod_is_deleted_just_before_pause():
-    run = run_on_current_release("11:tolerance=0:sb-only@kube-ovn-control-plane")
+@pytest.fixture
+def page_with_plugin(tmp_path: Path) -> Path:
+    """Return the procedure with ``kubectl ko`` in place of ``kubectl exec``. Two races below need its timing."""
+    text = ENGLISH.read_text("utf-8")
+    text, statuses = re.subn(r"kubectl .* cluster/status .*; }", "kubectl ko $1 status; }", text)
+    text, kicks = re.subn(r"kubectl .* cluster/kick .*", "kubectl ko $db kick $ID", text)
+    assert (statuses, kicks) == (1, 1)
+    (tmp_path / ENGLISH.name).write_text(text, "utf-8")
+    return tmp_path / ENGLISH.name
+
+
+def test_manual_removal_resumes_rollout_if_old_pod_is_deleted_just_before_pause(page_with_plugin):
+    run = run_on_current_release("11:tolerance=0:sb-only@kube-ovn-control-plane", page=page_with_plugin)
     assert "paused\ntimed out: is_healthy\nstarted removal" in run.output
     assert (run.code, run.failures) == (0, ()), run.output
 
 
-def test_manual_removal_is_not_blamed_for_kick_that_waits_for_frozen_leader():
+def test_manual_removal_is_not_blamed_for_kick_that_waits_for_frozen_leader(page_with_plugin):
     """The other member's container is killed during that wait, so no server responds."""
-    run = run_on_current_release("13:before:says-ready@kube-ovn-control-plane")
+    run = run_on_current_release("13:before:says-ready@kube-ovn-control-plane", page=page_with_plugin)
     assert "failed to send removal request" in run.output
     assert (run.code, run.failures) == (1, ()), run.output
 

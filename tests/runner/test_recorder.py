@@ -24,7 +24,7 @@ def test_recording_does_not_change_run() -> None:
     assert recording.verdict == plain.verdict.value
     assert [step.number for step in recording.steps] == list(range(1, 17))
     assert any(mark.kind is MarkKind.FAULT for mark in recording.marks)
-    assert any("kubectl ko nb kick" in command for step in recording.steps for command in step.commands)
+    assert any("cluster/kick OVN_Northbound" in command for step in recording.steps for command in step.commands)
 
 
 def test_recording_contains_leaders_and_failure_tolerance() -> None:

@@ -44,7 +44,7 @@ def test_status_and_kick_fail_if_any_leader_label_is_missing(component: str) -> 
 
 
 def test_leader_lookup_retries_for_ten_seconds_since_v1_16() -> None:
-    old = StubExecutor(set_leader_label(healthy(3), "northd", A, "false"), still=True)
+    old = StubExecutor(set_leader_label(healthy(3).kube_ovn("v1.15.39"), "northd", A, "false"), still=True)
     assert not kubectl_ko.status(old, Database.NB).ok
     assert old.now() < 1.0
     executor = StubExecutor(set_leader_label(healthy(3).kube_ovn("v1.16.2"), "northd", A, "false"), still=True)

@@ -12,7 +12,7 @@ from harness.cli.options.common import files_argument, output_options, source_op
 from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup, is_option_set
 from harness.errors import BadInput, ExitCode, parsing_file
-from harness.util.decoding import UndecodableFile, decode_text
+from harness.util.decoding import UndecodableFile, decode_text, preview_text
 lazy from harness.cli.inputs.cluster_source import ClusterSource
 lazy from harness.cli.inputs.files import reject_cluster_file
 lazy from harness.cli.inputs.lab_spec import build_lab_spec
@@ -24,6 +24,7 @@ lazy from harness.cli.inputs.stated_cluster import read_procedure_settings
 lazy from harness.cli.output import check_writable, print_message, write
 lazy from harness.cluster import ClusterView
 lazy from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
+lazy from harness.cluster.plugin_syntax import describe_plugin_mismatch
 lazy from harness.cluster.procedure_names import PlanVerb
 lazy from harness.cluster.spec import ClusterSpec
 lazy from harness.gate.branches import check_branches
@@ -206,6 +207,7 @@ def _read_or_run(
                 max_stall=settings.max_stall,
             )
             executed, run_findings = lint_by_running(program, primary, print_message)
+            _warn_plugin_mismatch(content, base.versions.kube_ovn)
             kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), [base.versions.kube_ovn]
         except BadInput as error:
@@ -218,7 +220,15 @@ def _read_or_run(
         raise parse_error
     if is_program and all(finding.level != ERROR for finding in findings):
         findings += check_branches(Path(file), content, arguments, (), None).findings
+    if bound:
+        _warn_plugin_mismatch(content, bound[0][1].versions.kube_ovn)
     return procedures, findings, []
+
+
+def _warn_plugin_mismatch(content: bytes, kube_ovn: str) -> None:
+    """Print a warning that is not a finding, because ``--strict`` must accept a plugin of another release."""
+    if mismatch := describe_plugin_mismatch(preview_text(content), kube_ovn):
+        print_message(f"warning: {mismatch}")
 
 
 def _lint_after_runs(procedure: Runbook, view: ClusterView, run_findings: list[LintFinding]) -> list[LintFinding]:

@@ -299,7 +299,7 @@ def _check_compatible(specified: set[str], backend: str | None, text: Sequence[s
     """Raise :class:`BadInput` if a required input is missing or an option has no effect with this source."""
     for name in ("pods", "status_files") if backend is None and "froms" not in text else ():
         if name not in text:
-            command = "kubectl -n kube-system get pod -o wide" if name == "pods" else "kubectl ko nb status (and sb)"
+            command = "kubectl -n kube-system get pod -o wide" if name == "pods" else "cluster/status for nb and sb"
             raise BadInput(
                 f"{_flag_for_parameter(text[0])} requires {_flag_for_parameter(name)}",
                 todo=f"add {_flag_for_parameter(name)} FILE with the output of: {command}",

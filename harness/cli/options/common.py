@@ -77,7 +77,7 @@ def _text_options(*, hidden: bool = False) -> Decorator:
             "status_files",
             metavar="FILE",
             multiple=True,
-            help="Output of `kubectl ko nb status` and `kubectl ko sb status`, from any number of servers. "
+            help="Output of `cluster/status` or `kubectl ko` for nb and sb, from any number of servers. "
             "Repeatable. Use - for stdin.",
         ),
         option(

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
+from harness.cluster.plugin_syntax import describe_plugin_mismatch
 from harness.emulator.nodes.power import describe_overlapping_shutdowns
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
 from harness.emulator.stubs import describe_stubs
@@ -25,8 +26,10 @@ from harness.report.rehearsal.stalls import format_run_stalls
 from harness.report.rehearsal.text import event_log_lines, explanation_lines
 from harness.report.switch_text import format_run_restarts
 from harness.runbooks.execution.result import ScriptRun
+from harness.runbooks.formats.source_file import read_bytes
 from harness.runbooks.runbook import format_execution_method
 from harness.runbooks.stub_rules import suggest_stubs
+from harness.util.decoding import preview_text
 from harness.util.quoting import clean
 
 _OUTPUT_LINES = 10
@@ -58,6 +61,9 @@ def run_script_once(
         report.append(describe_stubs(script.stubs))
     if result.overlapping_shutdowns and not result.failures:
         report.append(f"warning: {describe_overlapping_shutdowns(result.overlapping_shutdowns)}")
+    source = preview_text(script.data or read_bytes(script.path))
+    if mismatch := describe_plugin_mismatch(source, case.spec.versions.kube_ovn):
+        report.append(f"warning: {mismatch}")
     report += _format_skipped_commands(str(script.path), skipped)
     if advice:
         report.append(f"next:    {advice}")

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator, Sequence
 from textwrap import shorten
 
+from harness.cluster.plugin_syntax import describe_plugin_mismatch
 from harness.cluster.running_releases import describe_unexamined
 from harness.emulator.helm.chart import CHART_V1, CHART_V2
 from harness.emulator.helm.command import HelmError, parse_helm_command
@@ -79,6 +80,9 @@ def list_run_warnings(result: GateResult) -> list[Remark]:
         warnings.append(Remark("warning", problem, "changed addresses"))
     if result.unmatched_hosts:
         warnings.append(Remark("warning", advise_matching_hosts(result.unmatched_hosts)))
+    release = result.variants[0].versions.kube_ovn if result.variants else ""
+    if mismatch := describe_plugin_mismatch(preview_text(result.subject.data), release):
+        warnings.append(Remark("warning", mismatch, "ko plugin syntax"))
     if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
         warnings.append(Remark("warning", unexamined))
     for run in result.other_releases:

@@ -28,6 +28,7 @@ from harness.cluster import (
 from harness.cluster.backups.scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.failed_queries import SERVER_STOPPED_PATTERN
 from harness.cluster.names import get_chart_container
+from harness.cluster.plugin_syntax import has_go_plugin
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
@@ -223,16 +224,17 @@ def run_via_plugin(view: ClusterView, database: Database, verb: str) -> str:
     """Return ``kubectl ko nb|sb status`` or ``kick ID``, or an equivalent if the plugin cannot be used.
 
     The plugin assumes the kube-system namespace. KUBE_OVN_NS overrides that, but releases before v1.16 honor it only
-    partially. The plugin also requires a kube-ovn-cni pod, which a cluster without database clients lacks. In both
-    cases, the command runs directly in the pod that the plugin would select.
+    partially. The plugin also requires a kube-ovn-cni pod, which a cluster without database clients lacks. Since
+    v1.17.0, it has another syntax, and the operator may still have the older plugin. In these cases, the command runs
+    directly in the pod that the plugin would select.
 
     ``backup`` always runs in that pod, because the plugin's backup can lose rows.
 
-    This is for the documented procedure, which quotes Kube-OVN's documentation. Other steps use :func:`run_on_leader`,
-    because the Go version of the plugin has another syntax.
+    This is for the documented procedure, which quotes Kube-OVN's documentation. Other steps use :func:`run_on_leader`.
     """
     has_clients = not view.knows(Fact.CLIENTS) or any("OVN_DB_IPS" in workload.env for workload in view.workloads)
-    if view.namespace == "kube-system" and has_clients and verb != "backup":
+    can_use_plugin = view.namespace == "kube-system" and has_clients and not has_go_plugin(view.versions.kube_ovn)
+    if can_use_plugin and verb != "backup":
         return f"kubectl ko {database} {verb}"
     if verb == "backup":
         return copy_database_out(view, _select_leader_pod(view, database), database, database.file)
