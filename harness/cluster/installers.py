@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.cluster.addresses import split_list
-from harness.cluster.kube_ovn_releases import parse_release
+from harness.cluster.kube_ovn_releases import ignores_version_compatibility, parse_release
 from harness.cluster.names import MONITOR
 from harness.cluster.view import CENTRAL, ClusterView, Workload
 from harness.cluster.workload_fields import HelmAnnotations, read_node_affinity_terms
@@ -96,6 +96,8 @@ class InstalledChart:
 
         ``is_set`` is whether the variable has a value, or None if that is unknown.
         """
+        if ignores_version_compatibility(self.version):
+            return False  # These charts do not have the variable.
         release = parse_release(self.version)
         # Chart v1 sets it only in an upgrade to another version, and the next upgrade empties it.
         is_recent = not self.version or release >= _FIRST_CHART_V1_THAT_EMPTIES_COMPATIBILITY

@@ -98,6 +98,12 @@ def always_compacts(kube_ovn: str) -> bool:
     return (0, 0) < release < (11, 12) or (12, 0) <= release < (12, 3)
 
 
+def ignores_version_compatibility(kube_ovn: str) -> bool:
+    """Check whether the start script ignores OVN_VERSION_COMPATIBILITY, as since v1.15.25 and v1.16.4."""
+    release = parse_release(kube_ovn)
+    return (15, 25) <= release < (16, 0) or release >= (16, 4)
+
+
 def rebuild_needs_quorum(kube_ovn: str) -> bool:
     """Check whether the start script keeps a damaged file unless most addresses in NODE_IPS are other live members.
 

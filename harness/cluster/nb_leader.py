@@ -4,7 +4,7 @@ During a membership change, some pods have a list that lacks a member. Two progr
 addresses in that pod's list, and need the leader of nb:
 
 - If OVN_VERSION_COMPATIBILITY is not empty, Kube-OVN's start script writes it to nb with a leader-only ``ovn-nbctl``.
-  The container exits if that fails.
+  The container exits if that fails. The script ignores the variable since v1.15.25 and v1.16.4.
 - ovn-northd needs only the leader of sb to hold its lock. If it cannot find the leader of nb, it keeps the lock, and no
   instance propagates changes from nb to sb.
 
@@ -66,16 +66,21 @@ from collections.abc import Collection
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, rollout_order
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.kube_ovn_releases import ignores_version_compatibility
 
 
 def is_required_at_start(view: ClusterView) -> bool:
     """Return whether an ovn-central pod can only start if its NODE_IPS lists the leader of nb.
 
-    This is the case if OVN_VERSION_COMPATIBILITY has a value. If the input does not show the variable, assume that it
-    has one.
+    This is the case if OVN_VERSION_COMPATIBILITY has a value, and the start script of the template or of a pod reads
+    it. If the input does not show the variable or the release, assume that it is required.
     """
     central = view.workload(CENTRAL)
-    return central is not None and central.sets_version_compatibility is not False
+    if central is None or central.sets_version_compatibility is False:
+        return False
+    image_releases = (central.release, *(pod.release for pod in view.pods_of(CENTRAL) if pod.active))
+    releases = (view.versions.kube_ovn, *filter(None, image_releases))
+    return not all(map(ignores_version_compatibility, releases))
 
 
 def leader_host(view: ClusterView) -> str | None:

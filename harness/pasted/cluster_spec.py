@@ -23,7 +23,7 @@ from typing import Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Versions, health
 from harness.cluster.addresses import host_of, is_ip
-from harness.cluster.kube_ovn_releases import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ignores_version_compatibility, ovs_patch_release
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.running_releases import select_simulated_release
@@ -189,7 +189,8 @@ def spec_from_files(
             f"the election timer is the longest of the servers' values ({', '.join(f'{t} ms' for t in sorted(timers))})"
         )
     central = view.workload(CENTRAL) if view is not None else None
-    if central is None or central.sets_version_compatibility is None:
+    is_compatibility_unknown = central is None or central.sets_version_compatibility is None
+    if is_compatibility_unknown and not ignores_version_compatibility(releases.kube_ovn):
         assumptions.append("OVN_VERSION_COMPATIBILITY is set")
     faulty_nodes = {node.name for _, node in initial_faults}
     down = tuple(

@@ -31,6 +31,7 @@ from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.scenario import leader, swap
 from harness.scenario.session import wait_until_healthy
 from harness.tape import Tape
+from tests.support.views import healthy
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
@@ -254,3 +255,21 @@ def test_runner_reports_log_of_restarting_pod(
     logs = [event.text for event in events if event.kind == "restarted"]
     assert 0 < len(logs) <= restarts
     assert all(expected in text for text in (*logs, failure.value.seen))
+
+
+@pytest.mark.parametrize(
+    ("release", "pod_release", "expected"),
+    [
+        ("v1.15.24", "", True),
+        ("v1.15.25", "", False),
+        ("v1.16.3", "", True),
+        ("v1.16.4", "", False),
+        ("v1.17.6", "v1.17.6", False),
+        ("v1.17.6", "v1.16.3", True),
+        ("", "", True),
+    ],
+)
+def test_leader_is_required_at_start_only_if_release_reads_variable(release, pod_release, expected):
+    cluster = healthy(3).kube_ovn(release).put_workload(CENTRAL, sets_version_compatibility=True)
+    cluster.put_pod(cluster.central()[0].name, release=pod_release)
+    assert nb_leader.is_required_at_start(cluster.view()) is expected
