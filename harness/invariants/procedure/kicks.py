@@ -38,7 +38,11 @@ def _lists_server(status: MemberStatus, server: ServerEntry) -> bool:
 
 
 class KickPrecondition(Invariant):
-    """Checks the preconditions of each kick in the cluster's actual state, not in the operator's view of it."""
+    """Checks the preconditions of each kick in the cluster's actual state, not in the operator's view of it.
+
+    Kube-OVN's leader checker can kick a stale duplicate at any time, also right after a procedure's last check. That
+    removal does not count as a pending change.
+    """
 
     id = "P3"
     statement = (
@@ -48,13 +52,23 @@ class KickPrecondition(Invariant):
     source = "ovsdb-server(1), cluster/kick; raft.c; Kube-OVN documentation"
 
     @override
+    def begin(self) -> None:
+        self._kicked_by_actors: set[tuple[str, str]] = set()
+        """The short ID and the address of each server that the procedure or another actor has kicked."""
+
+    @override
     def on_act(self, act: OperatorAction) -> None:
-        if act.what != "kick" or not act.is_own or act.database is None:
+        if act.what != "kick" or act.database is None:
             return
-        host = kicked_host(act)
-        if host is None:
+        server = kicked_server(act)
+        if server is None:
             return  # The leader rejects a kick of an unknown server.
-        database, view, departing = act.database, act.view, self.context.leaves
+        if act.is_own:
+            self._check_kick(act, act.database, host_of(server.address))
+        self._kicked_by_actors.add((server.sid4, server.address))
+
+    def _check_kick(self, act: OperatorAction, database: Database, host: str) -> None:
+        view, departing = act.view, self.context.leaves
         problems = []
         if departing and host != departing and not kicks_stale_member(act):
             problems.append(f"the member to remove is {departing}")
@@ -74,7 +88,7 @@ class KickPrecondition(Invariant):
     def _check_leader(self, leader: MemberStatus, host: str) -> list[str]:
         """Return the reasons why ``leader`` must not kick the server at ``host`` now."""
         problems = []
-        if leader.change_pending:
+        if leader.change_pending and not self._is_checker_kick_pending(leader):
             problems.append("another membership change is pending")
         # The leader's commit index. Another server must have stored the entries up to this index.
         committed = leader.log_end - 1 - leader.uncommitted
@@ -83,6 +97,14 @@ class KickPrecondition(Invariant):
         if not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others):
             problems.append("no other live server has all committed entries")
         return problems
+
+    def _is_checker_kick_pending(self, leader: MemberStatus) -> bool:
+        """Return whether the only pending change removes a duplicate that no actor has kicked."""
+        if leader.pending_additions or len(leader.removing) != 1 or any(entry.phase for entry in leader.servers):
+            return False
+        (removed,) = leader.removing
+        has_successor = any(entry.address == removed.address for entry in leader.servers)
+        return has_successor and (removed.sid4, removed.address) not in self._kicked_by_actors
 
 
 class KickConfirmed(Invariant):

@@ -15,6 +15,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.failed_queries import describe_missing_leader
 from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.kube_ovn_releases import kicks_duplicate_members
 from harness.cluster.problems import HealthProblem
 from harness.cluster.view import ServerEntry
 from harness.errors import StepFailed, WaitTimeout
@@ -129,21 +130,25 @@ class RemoveStale(Goal):
             command_lines.in_pod(view, pod, f"{kick} {sid}")
             for sid in old or [word(command_lines.placeholder("OLD ID"))]
         ]
-        return (
-            *kicks,
-            (
-                f"{command_lines.query_status(view, pod, self.database)}  # "
-                f"{CONDITION_PREFIX}the kicked server IDs are no longer listed"
-            ),
-        )
+        condition = "the kicked server IDs are no longer listed"
+        if kicks_duplicate_members(view.versions.kube_ovn):
+            condition += " (the kick fails harmlessly if the leader checker has already sent it)"
+        return *kicks, f"{command_lines.query_status(view, pod, self.database)}  # {CONDITION_PREFIX}{condition}"
 
     def _find_server_id(self, view: ClusterView, entry: ServerEntry) -> str:
-        """Return the ID that the server reports. Fall back to its short ID if unique, or else to its address."""
+        """Return the ID that the server reports. Fall back to its short ID or its address, if that is unique.
+
+        An ambiguous value would select a healthy server once the leader checker has kicked this one.
+        """
         reported = {status.server_id: status.address for _, status in view.statuses(self.database)}
         if full_id := find_full_id(entry, reported):
             return full_id
-        same_prefix = [member for member in health.members(view, self.database) if member.sid4 == entry.sid4]
-        return entry.address if len(same_prefix) > 1 else entry.sid4
+        members = health.members(view, self.database)
+        if sum(member.sid4 == entry.sid4 for member in members) <= 1:
+            return entry.sid4
+        if sum(member.address == entry.address for member in members) == 1:
+            return entry.address
+        return command_lines.placeholder("OLD ID")
 
     @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
@@ -169,12 +174,20 @@ class RemoveStale(Goal):
         in_file = find_full_id(stale[0], executor.configuration(self.database, leader[0]))
         reply = executor.kick(self.database, leader[0], in_file or self._find_server_id(view, stale[0]))
         if not reply.ok:
+            if self._is_being_removed(executor.view(), stale[0]):
+                return f"the removal of {stale[0].sid4} has already started"
             raise StepFailed(
                 f"failed to kick {stale[0].sid4} from {self.database}: {reply.text}",
                 why="the leader may have changed or lost quorum",
                 todo="run ovnswap status, fix the problems it reports, then rerun this command",
             )
         return reply.text
+
+    def _is_being_removed(self, view: ClusterView, entry: ServerEntry) -> bool:
+        """Return whether the leader has dropped ``entry`` or queued its removal, as after a leader checker's kick."""
+        if (leader := view.leader(self.database)) is None:
+            return False
+        return all(server.phase for server in leader[1].entry_at(self.address) if server.sid4 == entry.sid4)
 
     def _is_settled(self, view: ClusterView) -> bool:
         leader = view.leader(self.database)
