@@ -11,6 +11,7 @@ from harness.cluster.client_lists import find_deferred
 from harness.cluster.client_ports import describe_unchecked_ports
 from harness.cluster.preflight import Check
 from harness.cluster.problems import HealthProblem
+from harness.cluster.procedure_names import PlanVerb
 from harness.errors import WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor, Violation, violations
@@ -37,7 +38,7 @@ class UnfinishedChange:
 
 @dataclass(frozen=True, slots=True)
 class UnfinishedChangeWarning(Check):
-    """The warning that a restore runs during ``change``."""
+    """The warning that a restore or a repair runs during ``change``."""
 
     change: UnfinishedChange = field(kw_only=True)
 
@@ -61,7 +62,7 @@ class EndCheckResult:
     deferred: tuple[str, ...] = ()
     """The DaemonSets whose OVN_DB_IPS is outdated, but lists a member of every quorum."""
     unfinished_change: UnfinishedChange | None = None
-    """The change during which a restore ran. The settings that it has yet to update were not checked."""
+    """The change during which a restore or a repair ran. The settings that it has yet to update were not checked."""
     unchecked_ports: str = ""
     """The reason why the members' client ports were not all checked, or ""."""
     outages: tuple[WriteOutage, ...] = ()
@@ -153,13 +154,13 @@ def _find_unfinished_change(plan: Plan) -> UnfinishedChange | None:
     return next((check.change for check in plan.checks if isinstance(check, UnfinishedChangeWarning)), None)
 
 
-def _list_properties_of_change(restore: Plan) -> tuple[str, ...]:
-    """Return the IDs of the end-state properties that an unfinished change has to establish, and ``restore`` does not.
+def _list_properties_of_change(plan: Plan) -> tuple[str, ...]:
+    """Return the IDs of the end-state properties that an unfinished change has to establish, and ``plan`` does not.
 
     An offline restore rebuilds the members from NODE_IPS, so they are part of its own result.
     """
     settings = (AddressAgreement.id, RolloutRestored.id)
-    rebuilds_members = any(isinstance(step, AwaitVoter) for step in restore.steps)
+    rebuilds_members = plan.verb == PlanVerb.RESTORE and any(isinstance(step, AwaitVoter) for step in plan.steps)
     return settings if rebuilds_members else (*settings, SameMembers.id)
 
 

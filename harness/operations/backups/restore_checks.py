@@ -34,22 +34,26 @@ _CHECK_ID = "UNFINISHED-CHANGE"
 
 
 def check_unfinished_change(plan: Plan, view: ClusterView, inspect_files: FileInspector) -> Plan:
-    """Return ``plan`` with a warning or a refusal if it is a restore, and a change of the members is unfinished."""
-    if plan.verb != PlanVerb.RESTORE:
+    """Return ``plan`` with a warning or a refusal if it is a restore, and a change of the members is unfinished.
+
+    A repair only gets the warning, because the change cannot continue without it.
+    """
+    if plan.verb not in (PlanVerb.RESTORE, PlanVerb.REPAIR):
         return plan
-    record = unfinished(run for run in view.runs if run.verb != PlanVerb.RESTORE)
+    record = unfinished(run for run in view.runs if run.verb not in (PlanVerb.RESTORE, plan.verb))
     if record is None or record.verb == PlanVerb.RECOVER:
         return plan
     if classify_run(record, view, inspect_files) is not RunState.OPEN:
         return plan
     change = UnfinishedChange(clean(record.description), resume_advice(record))
     seen = f"the run to {change.description} is unfinished"
-    if obstacle := _find_obstacle(plan, record, view):
+    if plan.verb == PlanVerb.RESTORE and (obstacle := _find_obstacle(plan, record, view)):
         # This refusal replaces the others, whose advice does not take the unfinished run into account.
         others = (check for check in plan.checks if check.verdict != REFUSED)
         return replace(plan, checks=(Check(_CHECK_ID, REFUSED, seen, obstacle, _advise_finishing(record)), *others))
-    why = "the restore does not continue that run, and checks only its own result"
-    warning = UnfinishedChangeWarning(_CHECK_ID, WARN, seen, why, f"after the restore, {change.advice}", change=change)
+    why = f"the {plan.verb} does not continue that run, and checks only its own result"
+    todo = f"after the {plan.verb}, {change.advice}"
+    warning = UnfinishedChangeWarning(_CHECK_ID, WARN, seen, why, todo, change=change)
     return replace(plan, checks=(*plan.checks, warning))
 
 
