@@ -77,10 +77,11 @@ _MESSAGE_END_PATTERN = (
     # If ovs-appctl is older than the server, its own error follows the server's message without a newline.
     r"(\b|\S*appctl: )"
 )
+_NO_CLUSTER_COMMAND = '"cluster/status" is not a valid command'
+"""The server only registers this command once it has opened a clustered file."""
 _ERROR_PATTERNS = (
     (rf"unknown cluster{_MESSAGE_END_PATTERN}", ErrorKind.UNKNOWN_CLUSTER),
-    # The server only registers this command once it has opened a clustered file.
-    (r'"cluster/status" is not a valid command', ErrorKind.UNKNOWN_CLUSTER),
+    (_NO_CLUSTER_COMMAND, ErrorKind.UNKNOWN_CLUSTER),
     (rf"unknown server{_MESSAGE_END_PATTERN}", ErrorKind.UNKNOWN_SERVER),
     (rf"failed to send removal request{_MESSAGE_END_PATTERN}", ErrorKind.NOT_SENT),
     (r"request via unixctl to (remove|add) .* failed\b", ErrorKind.REFUSED),
@@ -122,6 +123,11 @@ def has_no_cluster(error: str) -> bool:
     """Check whether ``error`` means that the server has no clustered database."""
     classified = classify_error(error)
     return classified is not None and classified.kind is ErrorKind.UNKNOWN_CLUSTER
+
+
+def is_standalone_error(error: str) -> bool:
+    """Check whether ``error`` comes from a server that never had a clustered database, unlike one that was kicked."""
+    return _NO_CLUSTER_COMMAND in error
 
 
 # -- line formats ---------------------------------------------------------------------------------------------------

@@ -3,9 +3,10 @@
 from collections.abc import Iterable, Mapping
 from typing import override
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.health import majority
 from harness.cluster.problems import Symptom
+from harness.cluster.raft_status import is_standalone_error
 from harness.invariants.actions import OperatorAction
 from harness.invariants.base import Damage, EndState, Invariant
 from harness.invariants.raft_history import ServerHistory
@@ -197,6 +198,8 @@ class OneClusterId(Invariant):
     """Checks that each database has only one cluster ID.
 
     The check runs throughout the run, because a second cluster may accept writes and disappear before the end.
+    A Ready standalone server beside a clustered one counts as a second cluster, because its pod gets the leader labels
+    and the Services then send clients to it.
     """
 
     id = "S15"
@@ -211,6 +214,19 @@ class OneClusterId(Invariant):
     def begin(self) -> None:
         self._bootstrapped: set[Database] = set()
         """The databases that the operator has bootstrapped from a copy (ovsdb(7), permanent loss of a quorum)."""
+        self._initial_standalone: frozenset[tuple[Database, str]] | None = None
+        """The standalone servers in the first view, which the run did not start."""
+
+    @override
+    def on_look(self, view: ClusterView) -> None:
+        standalone = _find_standalone_servers(view)
+        if self._initial_standalone is None:
+            self._initial_standalone = frozenset(standalone)
+        for database, node in standalone:
+            has_cluster = any(status.is_member for _, status in view.statuses(database))
+            if has_cluster and (database, node) not in self._initial_standalone and _is_ready(view, node):
+                text = f"{database} has a Ready standalone server on {node} beside its cluster"
+                self.report_violation(text, database, symptom=Symptom.on("standalone server", node))
 
     @override
     def on_act(self, act: OperatorAction) -> None:
@@ -248,6 +264,16 @@ class OneClusterId(Invariant):
     @override
     def at_end(self, end: EndState) -> Iterable[str]:
         return cluster_id_conflicts(end.view)
+
+
+def _find_standalone_servers(view: ClusterView) -> list[tuple[Database, str]]:
+    """Return the database and the node of each server that responds, but has no clustered database."""
+    unclustered = (report for report in view.reports if report.status is None and is_standalone_error(report.error))
+    return [(report.database, report.node) for report in unclustered]
+
+
+def _is_ready(view: ClusterView, node: str) -> bool:
+    return any(pod.node == node and pod.active and pod.ready for pod in view.pods_of(CENTRAL))
 
 
 def cluster_id_conflicts(view: ClusterView, known: frozenset[str] = frozenset()) -> list[str]:

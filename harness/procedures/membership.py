@@ -39,6 +39,7 @@ from harness.procedures.planning.change_notes import (
     build_transfer_notes,
     compare_orders,
     explain_order,
+    warn_about_rebuilds,
     warn_about_small_cluster,
 )
 from harness.procedures.planning.client_updates import add_controller_restart, schedule_updates
@@ -267,6 +268,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
     notes += compare_orders(view, change)
     if change.verb == PlanVerb.REMOVE:
         notes += warn_about_small_cluster(view, members=len(change.after))
+    notes += warn_about_rebuilds(view, best)
     plan = Plan(
         procedure=ProcedureName.GUARDED,
         verb=change.verb,

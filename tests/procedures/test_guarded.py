@@ -204,13 +204,16 @@ def test_live_member_is_replaced_by_adding_first() -> None:
 
 
 def test_fewest_restarts_happen_while_voter_count_is_odd() -> None:
-    """A cluster with an even number of voters tolerates no more failures than one with one voter fewer."""
+    """A cluster with an even number of voters tolerates no more failures than one with one voter fewer.
+
+    This decides the order before Kubernetes 1.22, where keeping the old node's pod for last needs more restarts.
+    """
     for members, kicked_first in ((2, False), (3, True), (4, False), (5, True)):
-        cluster = healthy(members, 1)
+        cluster = healthy(members, 1).kubernetes(1, 20)
         plan = guarded.replace(cluster.view(), B, names_of(members + 1)[-1], FEWEST)
         assert (max(step_indexes(plan, Remove)) < step_indexes(plan, RollNextPod)[1]) == kicked_first
     for members in (3, 4, 5):
-        plan = guarded.remove(healthy(members).view(), B, FEWEST)
+        plan = guarded.remove(healthy(members).kubernetes(1, 20).view(), B, FEWEST)
         assert (max(step_indexes(plan, Remove)) < step_indexes(plan, RollNextPod)[0]) == (members == 4)
     careful = guarded.remove(healthy(4).kube_ovn("v1.16.1").view(), B)
     assert max(step_indexes(careful, RollNextPod)) < min(step_indexes(careful, Remove)), (
@@ -658,9 +661,9 @@ def test_pending_pod_of_drained_dead_node_does_not_block_its_replacement() -> No
 
 def test_note_gives_helm_values_to_update() -> None:
     cluster = healthy(3, 1).put_workload("ovn-central", managed_by="Helm")
-    automation, advice, command = guarded.replace(cluster.view(), C, D).notes
+    automation, _rebuild, advice, command = guarded.replace(cluster.view(), C, D).notes
     assert mentions(command, "MASTER_NODES", "172.18.0.3", "172.18.0.4", "172.18.0.6")
-    same_automation, other_installer = guarded.replace(healthy(3, 1).view(), C, D).notes
+    same_automation, _rebuild, other_installer = guarded.replace(healthy(3, 1).view(), C, D).notes
     assert same_automation == automation
     assert all(mentions(note, "172.18.0.3,172.18.0.4,172.18.0.6", "172.18.0.5") for note in (advice, other_installer))
     assert mentions(automation, D)

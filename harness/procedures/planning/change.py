@@ -6,7 +6,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health, nb_leader, preflight
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health, nb_leader, placement, preflight
 from harness.cluster.failed_queries import find_unqueried_voters
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import node_lists, plan_checks
@@ -109,10 +109,29 @@ def check_change(
     only_clients_remain = best.change.is_done(best.change.initial_state)
     may_kick_first = not only_clients_remain and not best.change.leader_deletes_database
     yield from plan_checks.check_version(view, kick_first=may_kick_first)
+    yield from _check_single_address(view, change, best)
     yield from plan_checks.check_drift(view)
     if not best.order.steps and not only_clients_remain:
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, why="the search starts from the cluster's current state")
+
+
+def _check_single_address(view: ClusterView, change: Change, best: ChosenOrder) -> Iterator[Check]:
+    """Report a change of a single member whose order cannot rule out an empty standalone server on the new node."""
+    if change.new is None or len(health.all_member_hosts(view)) != 1:
+        return
+    why = "since Kube-OVN v1.17.0, a pod with one address and no files becomes the leader of empty standalone databases"
+    if not view.versions.kube_ovn and best.starts_non_member_with_one_address:
+        seen = f"the first pod on {change.new.name} has only one address in NODE_IPS, and the release is unknown"
+        todo = "specify the release with --kube-ovn, so that the plan can extend NODE_IPS first"
+        yield Check("VERSION", preflight.WARN, seen, why, todo)
+    has_no_order = not best.order.steps and not best.change.is_done(best.change.initial_state)
+    if has_no_order and best.change.is_standalone_with_one_address and placement.is_reserved(view.label[0]):
+        seen = (
+            f"the only member must restart with a longer NODE_IPS first, but the platform manages the label "
+            f"{view.label[0]}, so its pod could start on {change.new.name}"
+        )
+        yield Check("VERSION", preflight.REFUSED, seen, why, placement.dedicated_label_advice(view))
 
 
 def _warn_if_old_node_votes(view: ClusterView, old: Node) -> Iterator[Check]:

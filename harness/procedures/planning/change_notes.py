@@ -9,7 +9,8 @@ from harness.cluster import DATABASES, ClusterView, Node, health, nb_leader, pla
 from harness.cluster.costs import cluster_costs
 from harness.cluster.failed_queries import find_unqueried_voters
 from harness.cluster.health import margin
-from harness.cluster.running_releases import find_deleting_release
+from harness.cluster.kube_ovn_releases import rebuild_needs_quorum
+from harness.cluster.running_releases import find_central_releases, find_deleting_release
 from harness.cluster.sizes import database_sizes
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures.planning import lookup
@@ -119,6 +120,17 @@ def compare_orders(view: ClusterView, change: Change) -> tuple[str, ...]:
         f"({fewest_restarts * seconds:.0f} s), but is not safe to stop between the join and the last restart"
     )
     return (note,)
+
+
+def warn_about_rebuilds(view: ClusterView, best: ChosenOrder) -> tuple[str, ...]:
+    """Return a note if the change keeps the start script from rebuilding a damaged file, as it could before."""
+    if not any(map(rebuild_needs_quorum, find_central_releases(view))):
+        return ()
+    can_rebuild = [best.change.can_members_rebuild(state) for state in best.states]
+    if not can_rebuild[0] or all(can_rebuild):
+        return ()
+    when = "during parts of the change" if can_rebuild[-1] else "from the first restart on"
+    return (f"{when}, Kube-OVN cannot rebuild a damaged file by itself. Such a member then needs ovnswap apply repair",)
 
 
 def warn_about_small_cluster(view: ClusterView, *, members: int) -> tuple[str, ...]:

@@ -437,7 +437,7 @@ def test_keep_pod_for_last_step_restarts_older_pods_on_kubernetes_1_20() -> None
 
 
 def test_keep_pod_for_last_step_has_nothing_to_do_for_oldest_pod() -> None:
-    assert KeepPodForLast(A).satisfied(healthy(3).view())
+    assert KeepPodForLast(A).satisfied(healthy(3).kubernetes(1, 20).view())
 
 
 def test_keep_pod_for_last_step_assumes_worst_case_if_ready_time_is_unknown() -> None:

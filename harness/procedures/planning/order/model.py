@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple, NewType
 
-from harness.cluster.health import margin
+from harness.cluster.health import majority, margin
 
 NodeSet = int
 
@@ -248,6 +248,8 @@ class MembershipChange:
         can_restart_before_join: Whether a working member may restart before the new node has joined.
         lists_first: Whether to prefer the orders in which every running pod lists every live voter. They extend
           NODE_IPS, change the members, and then shorten NODE_IPS.
+        is_standalone_with_one_address: Whether a pod without Raft files serves empty standalone databases if its
+          NODE_IPS has one address. Otherwise, such a pod exits.
     """
 
     initial_state: ModelState
@@ -261,6 +263,7 @@ class MembershipChange:
     can_restart_before_join: bool = False
     lists_first: bool = False
     damaged_nodes: NodeSet = NO_NODES
+    is_standalone_with_one_address: bool = False
 
     @property
     def nodes(self) -> range:
@@ -294,6 +297,19 @@ class MembershipChange:
         templates = {template for node, template in enumerate(state.pods) if contains(live, node)}
         return all(is_subset(voters, get_addresses(template, node_count=len(state.pods))) for template in templates)
 
+    def can_members_rebuild(self, state: ModelState) -> bool:
+        """Return whether each Ready pod could rebuild a damaged file on a release that needs a quorum for that.
+
+        The start script counts the other running members, and compares that with the length of its own NODE_IPS.
+        """
+        ready = self.find_ready(state)
+        for node in self.nodes:
+            addresses = get_addresses(state.pods[node], node_count=len(state.pods))
+            peers = without(addresses & ready, only(node))
+            if contains(ready, node) and size(peers) < majority(size(addresses)):
+                return False
+        return True
+
     def find_possible_voters(self, state: ModelState) -> NodeSet:
         """Return the final members, and the departing ones that are not dead."""
         return self.target_members | without(members_of_either(state), self.dead_nodes)
@@ -314,6 +330,15 @@ class MembershipChange:
             starts_first = contains(started_without_file, first_node) and after.pods[first_node] == template
             addresses = get_addresses(template, node_count=len(after.pods))
             if starts_first and not is_subset(members_of_either(before), addresses):
+                return True
+        return False
+
+    def starts_non_member_with_one_address(self, before: ModelState, after: ModelState) -> bool:
+        """Return whether the transition starts a pod whose NODE_IPS has one address on a node that is not a member."""
+        for node, template in enumerate(after.pods):
+            is_new = template not in (NO_POD, before.pods[node])
+            has_one_address = size(get_addresses(template, node_count=len(after.pods))) == 1
+            if is_new and has_one_address and not contains(members_of_either(before), node):
                 return True
         return False
 

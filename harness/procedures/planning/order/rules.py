@@ -73,6 +73,8 @@ def _is_result_safe(change: MembershipChange, before: ModelState, after: ModelSt
         return False  # The following steps would wait for a pod on the wrong node.
     if change.find_unlisted(after) != NO_NODES:
         return False  # Any voter can become the leader, and writes stall if a client does not list it.
+    if change.is_standalone_with_one_address and change.starts_non_member_with_one_address(before, after):
+        return False  # That pod would become Ready as the leader of two empty databases.
     return not change.can_bootstrap_second_cluster(before, after)
 
 

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from harness.cluster import CENTRAL, ClusterView, Database, placement, rollout_order
+from harness.cluster.kube_ovn_releases import is_standalone_with_one_address
 from harness.cluster.rollout_order import BRAKE
-from harness.cluster.running_releases import find_deleting_release
+from harness.cluster.running_releases import find_central_releases, find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
 from harness.procedures.planning.order import from_view, kubernetes
@@ -52,10 +54,19 @@ class ChosenOrder:
         return [step.command.verb for step in self.order.steps]
 
     @property
+    def states(self) -> tuple[ModelState, ...]:
+        """The initial state, and the state after each command."""
+        return self.change.initial_state, *(step.state for step in self.order.steps)
+
+    @property
     def lists_every_voter(self) -> bool:
         """Whether every running pod lists every live voter throughout the change."""
-        states = (self.change.initial_state, *(step.state for step in self.order.steps))
-        return all(map(self.change.is_every_voter_listed, states))
+        return all(map(self.change.is_every_voter_listed, self.states))
+
+    @property
+    def starts_non_member_with_one_address(self) -> bool:
+        """Whether a pod whose NODE_IPS has one address starts on a node that is not a member."""
+        return any(self.change.starts_non_member_with_one_address(*pair) for pair in pairwise(self.states))
 
 
 def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: bool = False) -> ChosenOrder:
@@ -64,8 +75,13 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
     # On some releases, the leader deletes its database if NODE_IPS is longer than the member list. An unknown release
     # may be one of them.
     leader_can_delete_database = not view.versions.kube_ovn or bool(find_deleting_release(view))
+    has_several_members = size(members_of_either(model.state)) > 1
+    can_run_standalone = any(map(is_standalone_with_one_address, find_central_releases(view)))
+    # With the fewest restarts, the new node's first pod is a copy of the only member's pod, which has one address.
+    needs_longer_list = can_run_standalone and not has_several_members
+    prefers_lists_first = needs_longer_list or not fewest_restarts
     # The platform restores a reserved label. A restarted member's pod could then start on the old or the new node.
-    lists_first = not (fewest_restarts or leader_can_delete_database or placement.is_reserved(view.label[0]))
+    lists_first = prefers_lists_first and not (leader_can_delete_database or placement.is_reserved(view.label[0]))
 
     def find_order(*, update_list_before_kick: bool, restart_before_join: bool = False) -> ChosenOrder:
         change = OrderSearch(
@@ -80,12 +96,11 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
             can_restart_before_join=restart_before_join,
             lists_first=lists_first,
             damaged_nodes=from_view.to_node_set(model.hosts, from_view.find_damaged_hosts(view, model.hosts, after)),
+            is_standalone_with_one_address=can_run_standalone,
         )
         order = find_best_order(change)
         return ChosenOrder(change=change, hosts=model.hosts, order=order, node_ips_by_mask=model.node_ips)
 
-    # With a single member, updating the list first would need two rollouts that both keep the member's pod for last.
-    has_several_members = size(members_of_either(model.state)) > 1
     # A node that returns must not start from an old template that lists it first, because it could bootstrap a second
     # cluster. If new pods would get that template, some members have to restart before the node joins.
     non_members = without(from_view.to_node_set(model.hosts, after), members_of_either(model.state))
@@ -97,6 +112,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
             return chosen
         return find_order(update_list_before_kick=update_list_before_kick, restart_before_join=True)
 
+    # With a single member, updating the list first would need two rollouts that both keep the member's pod for last.
     if leader_can_delete_database and has_several_members:
         chosen = find_any_order(update_list_before_kick=True)
         if chosen.order.steps:
