@@ -13,6 +13,7 @@ from functools import partial
 
 import pytest
 
+from ci.pinned import V1_15_39, V1_16_24, V1_17_6
 from harness import ClusterSpec, Fault, FaultKind, Tape, create_cluster, procedures, run
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, health
 from harness.executor import LabExecutor
@@ -28,6 +29,7 @@ RELEASES = {
     "v1.13.15": Versions((1, 20), "v1.13.15", "3.3.5"),
     "v1.16.2": Versions((1, 34), "v1.16.2", "3.5.4"),
     DELETING_RELEASE: Versions((1, 34), DELETING_RELEASE, "3.5.4"),
+    **{versions.kube_ovn: versions for versions in (V1_15_39, V1_16_24, V1_17_6)},
 }
 LASTING_SECONDS = 300
 """The time after which a stall counts as lasting. It exceeds the 120 s for which a lost ovn-northd keeps its lock."""
@@ -145,13 +147,14 @@ class AbandonAfterEachChange(StopControl):
 
 
 def list_cases() -> list[object]:
-    quick = {("add", 3, "v1.16.2"), ("remove", 3, "v1.16.2")}
+    quick = {("add", 3, "v1.17.6"), ("remove", 3, "v1.17.6")}
     cases = [
         (verb, size, release) for verb in ("add", "replace", "remove") for size in (3, 4, 5) for release in RELEASES
     ]
     return [pytest.param(*case, marks=pytest.mark.core if case in quick else pytest.mark.slow) for case in cases]
 
 
+@pytest.mark.sampled("abandoned changes", 2)
 @pytest.mark.parametrize(("verb", "members", "release"), list_cases())
 def test_abandoned_change_stalls_only_after_steps_that_plan_warns_about(verb, members, release, record_property):
     spec = ClusterSpec(members=members, spares=1, versions=RELEASES[release])

@@ -4,6 +4,7 @@ A case interrupts a change at one point, and then follows up on it. An independe
 """
 
 import signal
+import zlib
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 
+from ci.pinned import V1_15_39, V1_16_24, V1_17_6
 from harness.cluster import CENTRAL, DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, NothingToDo
@@ -30,6 +32,8 @@ from tests.support.restores.workload import Workload
 from tests.support.views import names_of
 
 VERSIONS = Versions((1, 34), "v1.16.2", "3.5")
+MEMBERSHIP_VERSIONS = (V1_17_6, V1_16_24, V1_15_39, VERSIONS)
+"""The releases among which the cases of the membership changes are divided. Their plans have the same steps."""
 RESTART_SECONDS = 5.0
 """The time until the next command after a kill. ``apply`` rightly refuses while a kick or an election is under way."""
 PAUSE_SECONDS = 600.0
@@ -88,6 +92,12 @@ class Case:
     def __str__(self) -> str:
         return f"{self.verb}-{self.members}-{self.interruption}-{self.point}-{self.number}-{self.follow_up}"
 
+    @property
+    def versions(self) -> Versions:
+        if self.verb not in MEMBERSHIP_VERBS:
+            return VERSIONS
+        return MEMBERSHIP_VERSIONS[zlib.crc32(str(self).encode()) % len(MEMBERSHIP_VERSIONS)]
+
     @classmethod
     def parse(cls, name: str) -> Case:
         verb, members, interruption, point, number, follow_up = name.split("-")
@@ -140,8 +150,8 @@ def describe_change(verb: str, members: int) -> Change:
 
 
 @contextmanager
-def open_cluster(change: Change, folder: Path) -> Iterator[Operators]:
-    spec = ClusterSpec(len(change.before), spares=1, versions=VERSIONS, begin=change.faults)
+def open_cluster(change: Change, folder: Path, versions: Versions = VERSIONS) -> Iterator[Operators]:
+    spec = ClusterSpec(len(change.before), spares=1, versions=versions, begin=change.faults)
     with closing(SimulatedExecutor(spec)) as lab, pytest.MonkeyPatch.context() as patch:
         inject_initial_faults(lab, spec)
         operators = Operators(lab, folder, patch)
@@ -176,7 +186,7 @@ def measure_size(verb: str, members: int, folder: Path) -> tuple[int, int]:
 def run_case(case: Case, folder: Path) -> list[str]:
     """Run the case, and return a signature for each problem. Lost rows fail the test, because they are never exempt."""
     change = describe_change(case.verb, case.members)
-    with open_cluster(change, folder) as operators:
+    with open_cluster(change, folder, case.versions) as operators:
         return _Trial(case, change, operators, folder).run()
 
 
