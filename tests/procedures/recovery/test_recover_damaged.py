@@ -72,9 +72,13 @@ def build_files(view, damaged):
     return files
 
 
-@pytest.mark.parametrize(("damaged", "remaining"), [((C,), [A, B, C]), ((B, C), [A])], ids=["quorum", "no quorum"])
-def test_damaged_copies_are_discounted_only_if_intact_copies_lack_quorum(damaged, remaining) -> None:
-    view = replace(healthy(3).view(), reports=())
+@pytest.mark.parametrize(
+    ("release", "damaged", "remaining"),
+    [("v1.15.39", (C,), [A, B, C]), ("v1.15.39", (B, C), [A]), ("v1.17.6", (C,), [A, B])],
+    ids=["quorum", "no quorum", "rejected by the start script"],
+)
+def test_damaged_copies_are_discounted_only_if_no_server_will_start_from_them(release, damaged, remaining) -> None:
+    view = replace(healthy(3).kube_ovn(release).view(), reports=())
     files = discount_damaged_copies(view, build_files(view, damaged), "")
     assert [name for name, node_files in files.items() if node_files.copies] == remaining
 
