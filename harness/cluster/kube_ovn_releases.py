@@ -28,7 +28,7 @@ NEWEST_KUBE_OVN = ("v1.14.49", "v1.15.39", "v1.16.24", "v1.17.6")
 OLDEST_KUBE_OVN = "v1.10.0"
 DEFAULT_KUBERNETES = (1, 36)
 """The Kubernetes release of a lab for which none is stated."""
-NEWEST_KUBERNETES = (1, 37)
+NEWEST_KUBERNETES = (1, 38)
 """The newest Kubernetes release whose source was compared with ovnswap's model."""
 
 
