@@ -57,9 +57,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.report.status import StatusReport, build_status_report
 from harness.util.files import TextFiles, display_name, reject_saved_plan
 
-SUPPORTED_INPUTS = (
-    "a cluster file, the output of kubectl ko nb status and kubectl ko sb status, or a member's database files"
-)
+SUPPORTED_INPUTS = "a cluster file, the output of cluster/status for nb and sb, or a member's database files"
 
 INCOMPLETE_CHANGE = "incomplete-change"
 """The ID under which an incomplete change is listed among the findings."""
