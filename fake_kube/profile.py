@@ -251,7 +251,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         keeps_exit_code=preserves_files,
         health_checks_files=since(16, 18, branches={15: 36}),
         accepts_zero_tail=since(17, 2, branches={15: 36, 16: 21}),
-        health_accepts_standalone=since(16, 3, branches={15: 17}),
+        health_accepts_standalone=since(16, 3, branches={15: 18}),
         selects_mode_by_files=since(17),
         kicks_duplicate_members=since(17, 2, branches={15: 36, 16: 21}),
     )
