@@ -17,7 +17,7 @@ With two databases, ``ovsdb-client`` has no default database. The default time s
 
 _NAME = "Local_Config"
 _REFERENCES = {"key": {"type": "uuid", "refTable": "Connection"}, "min": 0, "max": "unlimited"}
-_SCHEMA = {
+LOCAL_CONFIG_SCHEMA = {
     "name": _NAME,
     "version": "1.0.0",
     "tables": {
@@ -37,7 +37,7 @@ def set_probe_interval(command: list[str], interval_ms: int, path: Path) -> tupl
     if option is None or interval_ms <= _TOLERANCE * STOCK_PROBE_INTERVAL_MS:
         return [], command
     schema = path.with_suffix(".ovsschema")
-    schema.write_text(json.dumps(_SCHEMA), encoding="utf-8")
+    schema.write_text(json.dumps(LOCAL_CONFIG_SCHEMA), encoding="utf-8")
     path.unlink(missing_ok=True)
     listener = {"target": option.removeprefix("--remote="), "inactivity_probe": interval_ms}
     transaction = [
