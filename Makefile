@@ -9,7 +9,7 @@ export OVN_WORKERS ?= 4
 export OVN_REQUIRE ?=
 
 .PHONY: help venv setup lock scenarios test test-all test-rest ci nightly lint bench compiled gate mutants conformance \
-	regenerate track-record judge-page one-file clean
+	upstream regenerate track-record judge-page one-file clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z%-]+):[a-z ]* ##/\1/p' $(MAKEFILE_LIST) | \
@@ -65,6 +65,9 @@ mutants: setup ## measure the gate's mutation score, and record what killed each
 
 conformance: setup ## compare the simulator with real servers, and print a table of the cases
 	@ci/check.sh conformance
+
+upstream: setup ## compare the model with Kube-OVN's scripts and charts (KUBE_OVN=CHECKOUT, REVISIONS=newest, RECORD=1)
+	@ci/check.sh upstream
 
 track-record: setup ## replay the corpus of known failures, and write its README.md
 	@ci/check.sh track-record

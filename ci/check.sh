@@ -387,6 +387,19 @@ conformance() {
   [ "${N:-20}" = 0 ] || stage "random scripts" python -m tests.support.conformance.differential "${N:-20}" "${FIRST:-0}"
 }
 
+# KUBE_OVN is a clone of Kube-OVN. REVISIONS lists tags and master (default: all), or is "newest" for the newest tag of
+# each branch and master. RECORD=1 stores the results.
+upstream() {
+  local revisions=${REVISIONS:-} arguments
+  [ -d "${KUBE_OVN:-}" ] || usage_error "directory '${KUBE_OVN:-}' not found -> set KUBE_OVN to a clone of kubeovn/kube-ovn"
+  [ "$revisions" != newest ] || revisions=$(python -m ci.upstream.newest "$KUBE_OVN") || exit
+  [ "${RECORD:-0}" != 1 ] || revisions="--record $revisions"
+  read -ra arguments <<<"$revisions"
+  stage "start script and probe" python -m ci.upstream.scripts "$KUBE_OVN" "${arguments[@]}"
+  [ "${RECORD:-0}" != 1 ] || stage "table of checksums" python -m ci.upstream.checksums "$KUBE_OVN"
+  stage "charts" python -m ci.upstream.charts "$KUBE_OVN" "${arguments[@]}"
+}
+
 # Gate the built-in procedures, and count the mutants that the gate finds. DEPTH is the gate's --depth.
 gate() {
   ! has cc || compiled
@@ -445,7 +458,7 @@ case $target in
     remaining_tests
     ;;
   nightly) nightly "${@:2}" ;;
-  ci | scenarios | lint | bench | compiled | gate | mutants | conformance | track-record | judge-page) "${target//-/_}" ;;
+  ci | scenarios | lint | bench | compiled | gate | mutants | conformance | upstream | track-record | judge-page) "${target//-/_}" ;;
   *) usage_error "unknown target '$target' -> run make to list the targets" ;;
 esac
 finish

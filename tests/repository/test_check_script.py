@@ -259,7 +259,7 @@ def test_nightly_workflow_runs_each_part_once() -> None:
     assert sorted(part for job in jobs for part in job["strategy"]["matrix"]["part"]) == sorted(parts.split())
 
 
-@pytest.mark.parametrize("name", ["nightly", "pull-request", "release"])
+@pytest.mark.parametrize("name", ["nightly", "pull-request", "release", "weekly"])
 def test_container_jobs_trust_checkout_of_runner_user(name: str, tmp_path: Path) -> None:
     workflow = yaml.safe_load((ROOT / ".github" / "workflows" / f"{name}.yaml").read_text(encoding="utf-8"))
     jobs = [job for job in workflow["jobs"].values() if "container" in job]
@@ -272,6 +272,44 @@ def test_container_jobs_trust_checkout_of_runner_user(name: str, tmp_path: Path)
         (command,) = [step["run"] for step in job["steps"] if "safe.directory" in step.get("run", "")]
         calls = subprocess.check_output(["sh", "-ec", command], env=environment, text=True).splitlines()
         assert calls == [f"config --system --add safe.directory {path}" for path in ("/checkout", "/checkout/.git")]
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({}, ["scripts bin", "charts bin"]),
+        ({"REVISIONS": "v1.17.6 master"}, ["scripts bin v1.17.6 master", "charts bin v1.17.6 master"]),
+        ({"RECORD": "1"}, ["scripts bin --record", "checksums bin", "charts bin --record"]),
+    ],
+)
+def test_upstream_passes_options_to_each_comparison(
+    checkout: Path, variables: dict[str, str], expected: list[str]
+) -> None:
+    assert run(checkout, "ci/check.sh upstream", KUBE_OVN="bin", **variables)[0] == 0
+    calls = (checkout / "arguments").read_text(encoding="utf-8").splitlines()
+    assert calls == [f"-m ci.upstream.{call}" for call in expected]
+
+
+def test_upstream_requires_checkout(checkout: Path) -> None:
+    assert run(checkout, "ci/check.sh upstream")[0] == 2
+
+
+@pytest.mark.parametrize(("failing", "expected"), [("none", 0), ("newest", 1), ("scripts", 1), ("charts", 1)])
+def test_weekly_workflow_compares_newest_revisions_of_its_clone(checkout: Path, failing: str, expected: int) -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "weekly.yaml").read_text(encoding="utf-8"))
+    *_, clone, compare = (step["run"] for step in workflow["jobs"]["upstream"]["steps"] if "run" in step)
+    (checkout / "steps.sh").write_text(f"set -e\n{clone}\n{compare}\n", encoding="utf-8")
+    programs = {
+        "bin/git": '[ "$1" = clone ] && mkdir "${!#}"',
+        "bin/make": 'exec env "${@:2}" ci/check.sh "$1"',
+        ".venv/bin/python": f'echo "$*" >>log; echo v1.17.6 master; [ "$2" != ci.upstream.{failing} ]',
+    }
+    for name, command in programs.items():
+        (checkout / name).write_text(f"#!/bin/bash\n{command}\n", encoding="utf-8")
+        (checkout / name).chmod(0o755)
+    assert run(checkout, "steps.sh", RUNNER_TEMP=str(checkout))[0] == expected
+    comparisons = [f"-m ci.upstream.{name} {checkout}/kube-ovn v1.17.6 master" for name in ("scripts", "charts")]
+    assert log(checkout)[1:] == ([] if failing == "newest" else comparisons)
 
 
 def test_single_nightly_job_can_be_rerun_with_printed_seed(checkout: Path) -> None:
