@@ -16,7 +16,7 @@ from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
 from typing import Any
 
-from harness.cluster import Database, Report, kube_objects
+from harness.cluster import Database, Report, Versions, kube_objects
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -156,6 +156,12 @@ class KindExecutor(KubernetesExecutor):
         super().close()
 
     # -- remaining executor methods ------------------------------------------------------------------------------------
+
+    def _lacks_scripts(self, versions: Versions) -> bool:
+        # This executor has installed the offline image itself. Its scripts emulate the release in the tag, and reports
+        # call it "emulated Kube-OVN". Any other executor finds unknown scripts in that image.
+        has_upstream_scripts = lab_script.uses_chart() or bool(os.environ.get("LAB_SCRIPTS"))
+        return has_upstream_scripts and super()._lacks_scripts(versions)
 
     @property
     def capabilities(self) -> frozenset[Capability]:

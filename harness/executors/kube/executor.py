@@ -30,11 +30,14 @@ from harness.cluster.client_port_probes import PortProbe
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.installation import Installation
+from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
 from harness.cluster.nb_ports import OwnerResource
 from harness.cluster.northd import PROBE_INTERVAL_QUERY, STATUS_COMMANDS, build_northd_script, parse_probe_interval
 from harness.cluster.preflight import Acceptance
+from harness.cluster.running_releases import add_scripts
 from harness.cluster.runs.quorum import QuorumReader
+from harness.cluster.script_recognition import recognize_scripts
 from harness.cluster.sizes import database_sizes
 from harness.cluster.status_precedence import resolve_poll
 from harness.cluster.switches import OVS_APP, RestartCounter, SwitchReader, chassis_delete_command
@@ -75,6 +78,11 @@ def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) 
     """
     api = ApiServerClient(connect(kubeconfig, context), patience=0.0)  # Do not retry the first request.
     return api, discovery.identify(api, allowed)
+
+
+def _read_tag(pod: Object) -> str:
+    """Return the release in the image tag of an ovn-central pod, or "" if the tag has none."""
+    return release_of_image(str(kube_objects.container_named(pod["spec"], CENTRAL).get("image", "")))
 
 
 OVS_CONTAINER = "openvswitch"
@@ -132,23 +140,36 @@ class KubernetesExecutor(ClusterExecutor):
 
     @cached_property
     def versions(self) -> Versions:  # type: ignore[override]
-        """The cluster's versions. They are read on first use, because the OVS version requires an exec."""
-        pod = next(iter(self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).values()), None)
-        return self._read_versions(self._container(pod) if pod is not None else None)
+        """The cluster's versions. They are read on first use, because OVS and the scripts each require an exec."""
+        versions = Versions(self._kubernetes, self.installation.release)
+        pods = list(self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).values())
+        current = [pod for pod in pods if _read_tag(pod) == self.installation.release]
+        return self._complete_versions(versions, next(iter(current or pods), None))
 
-    def _read_versions(self, container: ContainerRef | None) -> Versions:
-        ovs = ovsdb_commands.read_ovs_version(self.api, container) if container is not None else ""
+    def _complete_versions(self, versions: Versions, pod: Object | None) -> Versions:
+        """Return ``versions``, with the OVS version and the scripts that it lacks read from ``pod``."""
+        if pod is not None and not versions.ovs:
+            versions = replace(versions, ovs=ovsdb_commands.read_ovs_version(self.api, self._container(pod)))
+        if pod is not None and self._lacks_scripts(versions):
+            checksums = ovsdb_commands.read_script_checksums(self.api, self._container(pod))
+            if checksums is not None:
+                versions = add_scripts(versions, recognize_scripts(checksums, _read_tag(pod)))
         self._version_queried_at = self.now()
-        return Versions(self._kubernetes, self.installation.release, ovs)
+        return versions
 
-    def _retry_ovs_version(self) -> None:
-        """Query the OVS version again if it is unknown, on a node that has responded to the previous poll."""
-        if self.versions.ovs or self.now() - self._version_queried_at < LOOKUP_RETRY_INTERVAL:
+    def _lacks_scripts(self, versions: Versions) -> bool:
+        """Check whether the checksums of the scripts still have to be read."""
+        return versions.scripts is None
+
+    def _retry_versions(self) -> None:
+        """Repeat each failed query of the versions, on a node that has responded to the previous poll."""
+        is_complete = bool(self.versions.ovs) and not self._lacks_scripts(self.versions)
+        if is_complete or self.now() - self._version_queried_at < LOOKUP_RETRY_INTERVAL:
             return
         node = next((report.node for report in self._last_reports.values() if report.status is not None), None)
         if node is not None:
             pod = self._central_pods_by_node(self._list_pods(f"app={CENTRAL}")).get(node)
-            self.versions = self._read_versions(self._container(pod) if pod is not None else None)
+            self.versions = self._complete_versions(self.versions, pod)
 
     # -- permissions and locking ---------------------------------------------------------------------------------------
 
@@ -233,7 +254,7 @@ class KubernetesExecutor(ClusterExecutor):
         return str(response["status"]["userInfo"]["username"]) if response is not None else ""
 
     def view(self) -> ClusterView:
-        self._retry_ovs_version()  # Query the versions first, so that the exec does not make the view outdated.
+        self._retry_versions()  # Query the versions first, so that the exec does not make the view outdated.
         view = super().view()  # The servers respond at different times, so their reports must be reconciled.
         # A frozen server responds only when it continues. Dating that response back would hide the outage.
         view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))

@@ -30,6 +30,7 @@ from harness.cluster.client_port_probes import (
 )
 from harness.cluster.failed_queries import report_error
 from harness.cluster.file_checks import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
+from harness.cluster.kube_ovn_scripts import CHECKSUM_COMMAND, parse_checksums
 from harness.cluster.names import COPY_DIRECTORY
 from harness.cluster.sizes import extend_timeout
 from harness.cluster.switches import build_reconnect_command
@@ -403,6 +404,12 @@ def read_ovs_version(api: ApiServerClient, container: ContainerRef) -> str:
     """Return the OVS version of the pod's ovsdb-server, or "" if it cannot be determined."""
     match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, container, "ovsdb-server", "--version").text)
     return match[1] if match is not None else ""
+
+
+def read_script_checksums(api: ApiServerClient, container: ContainerRef) -> dict[str, str] | None:
+    """Return the checksums of the scripts in the pod's image, or None if they cannot be read."""
+    result = pod_exec.run(api, container, CHECKSUM_COMMAND, APPCTL_TIMEOUT + EXEC_OVERHEAD)
+    return parse_checksums(b"\n".join((result.stdout, result.stderr)).decode(errors="replace"))
 
 
 def probe_from_containers(api: ApiServerClient, containers: Mapping[str, ContainerRef | None]) -> tuple[PortProbe, ...]:
