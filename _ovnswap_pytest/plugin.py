@@ -555,7 +555,8 @@ class BackendTally:
         if statement := project.describe_statement(terminalreporter.config):
             terminalreporter.write_line(statement)
         is_emulated = self._installation is not None and not self._installation["chart"]
-        for line in format_releases(self._run_log.versions, is_emulated=is_emulated):
+        has_real_image = self._installation is not None and not is_emulated
+        for line in format_releases(self._run_log.versions, is_emulated=is_emulated, has_real_image=has_real_image):
             terminalreporter.write_line(line)
         terminalreporter.write_line(summary_line(self.counts))
 

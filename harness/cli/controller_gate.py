@@ -7,7 +7,7 @@ lazy from harness.cli.output import print_message
 lazy from harness.gate.controllers import campaign
 lazy from harness.gate.controllers.controller import Controller
 lazy from harness.gate.result import ControllerReport
-lazy from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
+lazy from harness.report.rehearsal.lab import format_uncopied, list_script_remarks, serialize_uncopied
 lazy from harness.util.output_files import write_private
 
 
@@ -21,5 +21,6 @@ def run_controller_gate(
             write_private(path, output)
         except OSError as error:  # The verdict matters more than its logs.
             print_message(f"note: cannot write {path}: {error.strerror}")
-    lines = (*result.lines, *format_uncopied(settings.spec))
+    caveats = (f"{remark.label}: {remark.text}" for remark in list_script_remarks([settings.spec.versions]))
+    lines = (*result.lines, *format_uncopied(settings.spec), *caveats)
     return replace(result, lines=lines, data={**result.data, **serialize_uncopied(settings.spec)})

@@ -142,7 +142,7 @@ def _save_failures(rehearsal: Rehearsal, report: Path | None) -> None:
 def _select_exit_code(rehearsal: Rehearsal) -> ExitCode:
     if rehearsal.verdict == receipt.FAILED:
         return ExitCode.FAILED
-    if rehearsal.is_cut_short or not rehearsal.tally.effective_runs:
+    if rehearsal.is_cut_short or not rehearsal.tally.effective_runs or rehearsal.unaccepted_scripts is not None:
         return ExitCode.INCONCLUSIVE
     return ExitCode.OK
 

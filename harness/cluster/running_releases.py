@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Versions, kube_ovn_releases
-from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change, ovs_patch_release
+from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change, ovs_patch_release, parse_release
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, Acceptance
 from harness.cluster.script_recognition import ClusterScripts
@@ -94,6 +94,18 @@ def select_simulated_release(view: ClusterView) -> str:
 
 def _distinct(*releases: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(None, releases)))
+
+
+def find_modeled_release(release: str) -> str:
+    """Return the release whose rules a lab applies for ``release``. It differs only for a newer, unexamined one."""
+    newest = kube_ovn_releases.newest_examined(release)
+    return newest if parse_release(release) > parse_release(newest) else release
+
+
+def describe_modeled_release(release: str) -> str:
+    """Return ``release`` for a report on a lab, such as ``v1.17.6`` or ``v1.17.6 (in place of v1.17.9)``."""
+    modeled = find_modeled_release(release)
+    return release if modeled == release else f"{modeled} (in place of {release})"
 
 
 def describe_unexamined(versions: Iterable[Versions]) -> str:

@@ -70,6 +70,13 @@ class ClusterScripts:
         return " and ".join(" to ".join(dict.fromkeys((names[0], names[-1]))) for names in branches.values())
 
 
+def serialize_scripts(scripts: ClusterScripts | None) -> dict[str, object] | None:
+    """Return the value of ``scripts`` in JSON reports and receipts. It is None if no checksums were read."""
+    if scripts is None:
+        return None
+    return {"fingerprint": scripts.fingerprint, "releases": list(scripts.releases), "accepted": scripts.is_accepted}
+
+
 def _has_known_bug(release: str) -> bool:
     return release in INTEGRITY_CHECK_RELEASES or controller_fails_after_leader_change(release)
 

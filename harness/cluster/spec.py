@@ -163,7 +163,10 @@ def with_installation(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
 
     The result has OVN_VERSION_COMPATIBILITY set unless ``view`` shows that the variable is empty. It always gets the
     chart's default value, because a lab only distinguishes between an empty and a non-empty value.
+    Its versions get the scripts of ``view``, because they limit what a test in the lab can show.
     """
+    if spec.versions.scripts != view.versions.scripts:
+        spec = replace(spec, versions=replace(spec.versions, scripts=view.versions.scripts))
     return replace(
         spec,
         version_compatibility=CHART_V2_VERSION_COMPATIBILITY if nb_leader.is_required_at_start(view) else "",

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from harness.cluster import Versions
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, OLDEST_KUBE_OVN, parse_release
+from harness.cluster.running_releases import describe_modeled_release
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 
@@ -17,7 +18,8 @@ _FIRST_ROLLING_UPDATE = "v1.12.0"
 
 
 def describe_versions(versions: Versions, *, has_ovs: bool = True) -> str:
-    text = f"Kubernetes {'.'.join(map(str, versions.kubernetes))}, Kube-OVN {versions.kube_ovn}"
+    kube_ovn = describe_modeled_release(versions.kube_ovn)
+    text = f"Kubernetes {'.'.join(map(str, versions.kubernetes))}, Kube-OVN {kube_ovn}"
     return f"{text}, OVS {versions.ovs}" if has_ovs else text
 
 
@@ -35,7 +37,7 @@ def find_untested_branches(tested: Iterable[str]) -> list[str]:
 
 def describe_tested_releases(tested: Sequence[str]) -> str:
     """List the releases in ``tested``, and name the difference that most often breaks a procedure on older ones."""
-    description = f"Kube-OVN {', '.join(tested)}; use --kube-ovn to test another"
+    description = f"Kube-OVN {', '.join(map(describe_modeled_release, tested))}; use --kube-ovn to test another"
     if any((0, 0) < parse_release(release) < parse_release(_FIRST_ROLLING_UPDATE) for release in tested):
         return description
     return f"{description} (before {_FIRST_ROLLING_UPDATE}, ovs-ovn pods do not restart automatically)"

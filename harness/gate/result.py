@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.cluster.runs.recording import Recording
+from harness.cluster.script_caveats import describe_unaccepted, find_unaccepted_scripts
 from harness.cluster.switches import SwitchRestarts, find_worst_restarts
 from harness.emulator.helm.upgrade import Assumption
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
@@ -354,7 +355,8 @@ class GateResult:
             return f"the gate stopped after {count_noun(self.runs, 'run')}, because {self.incomplete_reason}"
         if not self.runs and (self.inherited_gaps or self.approved_gaps):
             return ""  # The accepted gap is the reason why nothing ran.
-        return self._describe_insufficient_runs()
+        scripts = find_unaccepted_scripts(variant.versions for variant in self.tested_variants)
+        return self._describe_insufficient_runs() or ("" if scripts is None else describe_unaccepted(scripts))
 
     def _describe_insufficient_runs(self) -> str:
         """Return why the completed runs are not enough to pass, or "" if they are."""

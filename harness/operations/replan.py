@@ -122,4 +122,6 @@ def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
         limits.append("--faults")
     if rehearsal_receipt.fields.get("faultPlans") == "covering pairs":
         limits.append("--pairs")
-    return receipt.REHEARSE_AGAIN + (f", and without {' or '.join(limits)}" if limits else "")
+    acceptance = rehearsal_receipt.missing_acceptance
+    option = "" if acceptance is None else f" {acceptance.option}"
+    return receipt.REHEARSE_AGAIN + option + (f", and without {' or '.join(limits)}" if limits else "")

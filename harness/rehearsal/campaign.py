@@ -17,6 +17,8 @@ from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster.faults import FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.script_caveats import find_unaccepted_scripts
+from harness.cluster.script_recognition import ClusterScripts
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.switches import SwitchRestarts
 from harness.errors import BadInput, OvnswapError, PlanStale
@@ -160,7 +162,15 @@ class Rehearsal:
     @property
     def verdict(self) -> str:
         """Return ``failed``, ``passed`` after every run of every fault type, or else ``incomplete``."""
-        return receipt.decide_verdict(self.tally, self.again, self.stopped, faults=self.fault_names, pairs=self.pairs)
+        is_modeled = self.unaccepted_scripts is None
+        return receipt.decide_verdict(
+            self.tally, self.again, self.stopped, faults=self.fault_names, pairs=self.pairs, is_modeled=is_modeled
+        )
+
+    @property
+    def unaccepted_scripts(self) -> ClusterScripts | None:
+        """Return the cluster's scripts if the lab does not model them, and the user has not accepted that."""
+        return find_unaccepted_scripts([self.case.spec.versions])
 
     @property
     def coverage_level(self) -> str:

@@ -6,6 +6,10 @@ from dataclasses import dataclass
 from typing import Any, TypeGuard
 
 from harness import __version__
+from harness.cluster.preflight import UNKNOWN_SCRIPTS, Acceptance
+from harness.cluster.running_releases import find_modeled_release
+from harness.cluster.script_caveats import UNKNOWN_SCRIPTS_PROBLEM, find_unaccepted_scripts
+from harness.cluster.script_recognition import serialize_scripts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.migrations import migrate_receipt
@@ -56,6 +60,14 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
+    @property
+    def missing_acceptance(self) -> Acceptance | None:
+        """Return the value of ``--accept-finding`` that the rehearsal needed for unknown scripts, but did not get."""
+        scripts = self.fields.get("scripts")
+        if not isinstance(scripts, dict) or scripts.get("releases") or scripts.get("accepted") is True:
+            return None
+        return Acceptance(UNKNOWN_SCRIPTS, str(scripts.get("fingerprint")))
+
     def insufficiency_reason(self, min_depth: Depth = Depth.FULL) -> str:
         """Return why this receipt is not sufficient, or "" if it is.
 
@@ -64,6 +76,8 @@ class Receipt:
         """
         if self.verdict == FAILED:
             return "the rehearsal failed"
+        if self.missing_acceptance is not None:
+            return UNKNOWN_SCRIPTS_PROBLEM
         if not set(self.default_faults) <= set(self.faults):
             return "the rehearsal omitted fault types"
         if self.coverage_level == LESS:
@@ -103,7 +117,8 @@ def build_receipt(
     """
     determinism = determinism if determinism is not None else DeterminismCheck()
     request = case.request
-    verdict = decide_verdict(tally, determinism, stopped, faults=faults, pairs=pairs)
+    is_modeled = find_unaccepted_scripts([case.spec.versions]) is None
+    verdict = decide_verdict(tally, determinism, stopped, faults=faults, pairs=pairs, is_modeled=is_modeled)
     return {
         "kind": RECEIPT_KIND,
         "format": FORMAT_VERSION,
@@ -117,6 +132,8 @@ def build_receipt(
             "kube_ovn": case.spec.versions.kube_ovn,
             "ovs": case.spec.versions.ovs,
         },
+        "modeledKubeOvn": find_modeled_release(case.spec.versions.kube_ovn),
+        "scripts": serialize_scripts(case.spec.versions.scripts),
         "backend": backend,
         "lab": lab_data(case.spec),
         "seed": case.seed,
@@ -144,16 +161,23 @@ INTERRUPTED = "interrupted: the results cover only the completed runs"
 
 
 def decide_verdict(
-    tally: RehearsalTally, determinism: DeterminismCheck, stopped: str, *, faults: Collection[str], pairs: str
+    tally: RehearsalTally,
+    determinism: DeterminismCheck,
+    stopped: str,
+    *,
+    faults: Collection[str],
+    pairs: str,
+    is_modeled: bool = True,
 ) -> str:
     """Return :data:`FAILED`, :data:`INCOMPLETE` or :data:`PASSED`.
 
     A rehearsal fails if any run failed or was nondeterministic. It passes only after every run of every fault type.
+    ``is_modeled`` is false if the cluster has unknown scripts that the user has not accepted, which prevents a pass.
     """
     if tally.failed_runs or determinism.differing:
         return FAILED
     is_sample = pairs == "covering" or not FAULTS.keys() <= set(faults)
-    if stopped or is_sample or not tally.effective_runs:
+    if stopped or is_sample or not tally.effective_runs or not is_modeled:
         return INCOMPLETE
     return PASSED
 

@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 from harness.cluster import Versions
+from harness.cluster.script_recognition import ClusterScripts
 
 if TYPE_CHECKING:
     from harness.cluster.runs.recording import Recording
@@ -84,9 +85,14 @@ class RunLog:
     def extend(self, data: dict[str, Any]) -> None:
         """Add the entries of a log that was serialized with :meth:`to_data`."""
         self.runs += [RunMetrics(**run) for run in data["runs"]]
-        self.versions |= {
-            Versions(tuple(entry["kubernetes"]), entry["kube_ovn"], entry["ovs"]) for entry in data.get("versions", ())
-        }
+        self.versions.update(map(_load_versions, data.get("versions", ())))
+
+
+def _load_versions(data: dict[str, Any]) -> Versions:
+    scripts = None
+    if fields := data.get("scripts"):
+        scripts = ClusterScripts(fields["tag"], fields["fingerprint"], tuple(fields["releases"]), fields["is_accepted"])
+    return Versions(tuple(data["kubernetes"]), data["kube_ovn"], data["ovs"], scripts=scripts)
 
 
 _CURRENT_LOG: ContextVar[RunLog | None] = ContextVar("ovnswap_run_log", default=None)

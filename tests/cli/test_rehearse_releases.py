@@ -19,7 +19,7 @@ ONE_FAULT = ("--runs", "1", "--jobs", "1", "--faults", "crash")
 def test_rehearse_warns_about_unexamined_releases_and_passes(options):
     result = ovnswap("rehearse", "remove", OLD_NODE, *UNEXAMINED, *options)
     assert result.exit_code == 0
-    assert "tested: Kube-OVN v1.20.1; Kubernetes 1.60\n" in result.output
+    assert "tested: Kube-OVN v1.17.6 (in place of v1.20.1); Kubernetes 1.60\n" in result.output
     assert re.search(r"(?m)^warning: .*Kube-OVN v1.20.1 and Kubernetes 1.60", result.output.replace("\n  ", " "))
 
 
@@ -36,6 +36,7 @@ def test_rehearse_names_examined_releases_without_warning():
 def test_rehearse_json_has_releases_and_warning(releases, options, warning):
     report = json.loads(ovnswap("rehearse", "remove", OLD_NODE, *releases, *options, "-o", "json").stdout)
     assert report["releases"] == {"kubeOvn": releases[1], "kubernetes": releases[3]}
+    assert report["modeledKubeOvn"] == ("v1.17.6" if warning else releases[1])
     assert report["unexamined"] == warning
 
 

@@ -86,7 +86,7 @@ SWAP = """
 def test_summary_names_examined_releases_without_warning(suite: pytest.Pytester) -> None:
     suite.makepyfile(SWAP)
     result = run(suite)
-    assert "tested: Kube-OVN v1.16.2; Kubernetes 1.36" in result.outlines
+    assert "tested: Kube-OVN v1.17.6; Kubernetes 1.36" in result.outlines
     assert "not been checked" not in result.stdout.str()
 
 
@@ -102,7 +102,7 @@ def test_summary_warns_about_unexamined_releases(suite: pytest.Pytester) -> None
     )
     result = run(suite)
     result.assert_outcomes(passed=1)
-    assert "tested: Kube-OVN master and v1.20.1; Kubernetes 1.27 and 1.60" in result.outlines
+    assert "tested: Kube-OVN master and v1.17.6 (in place of v1.20.1); Kubernetes 1.27 and 1.60" in result.outlines
     assert "warning: ovnswap has not been checked against Kube-OVN v1.20.1 and Kubernetes 1.60" in result.outlines
 
 

@@ -10,6 +10,7 @@ import pytest
 from ci.pinned import FAULTS_OF_0_1, FAULTS_OF_0_6, V1_13_OVS_3_1
 from harness import executors
 from harness.cluster.faults import FaultKind
+from harness.cluster.script_recognition import ClusterScripts
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
@@ -43,6 +44,18 @@ def summary(
 def plan() -> Plan:
     with closing(executors.create("sim", ClusterSpec(versions=TODAY))) as lab:
         return build_plan(REQUEST, lab.view(), lab.files)
+
+
+@pytest.mark.parametrize(("is_accepted", "verdict"), [(False, receipt.INCOMPLETE), (True, receipt.PASSED)])
+def test_complete_rehearsal_with_unknown_scripts_passes_only_if_accepted(is_accepted: bool, verdict: str) -> None:
+    scripts = ClusterScripts(TODAY.kube_ovn, "0123456789ab", (), is_accepted=is_accepted)
+    case = Case(REQUEST, ClusterSpec(versions=replace(TODAY, scripts=scripts)))
+    tally = RehearsalTally()
+    tally.add(summary(f"3:before:crash@{OLD_NODE}"))
+    fields = receipt.build_receipt(case, "feed", tally, 1, 1, "", faults=list(FAULTS))
+    loaded = receipt.load(json.dumps(fields), "receipt.json")
+    assert loaded.verdict == verdict
+    assert [not loaded.insufficiency_reason(depth) for depth in (Depth.FULL, Depth.STANDARD)] == [is_accepted] * 2
 
 
 def test_rehearsal_totals_count_each_step_and_fault_once_and_keep_worst_case() -> None:

@@ -29,8 +29,10 @@ from harness.cluster.evidence import (
 )
 from harness.cluster.file_checks import with_file_damage
 from harness.cluster.file_states import FileProblem, FileState
+from harness.cluster.kube_ovn_scripts import find_checksums
 from harness.cluster.log_lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.run_record import DONE, RunRecord
+from harness.cluster.script_recognition import recognize_scripts
 from harness.cluster.status_precedence import RESTARTED_EMPTY
 from harness.procedures.diagnosis.unread_files import give_up_copy
 from tests.support.views import Cluster, central_pod, healthy, names_of, server_id
@@ -344,6 +346,14 @@ def release(ovs: str = "", kube_ovn: str = "v1.13.15") -> Situation:
     return situation(cluster)
 
 
+def with_scripts(checksums: dict[str, str] | None) -> Situation:
+    """Return a healthy cluster whose scripts have ``checksums``, or else those of its release."""
+    view = healthy(3).view()
+    tag = view.versions.kube_ovn
+    scripts = recognize_scripts(checksums or find_checksums(tag), tag)
+    return replace(view, versions=replace(view.versions, scripts=scripts)), {}
+
+
 def upgraded(release_on_last_node: str) -> Situation:
     cluster = healthy(3).put_workload("ovn-central", release="v1.13.15")
     return situation(cluster.put_pod(cluster.pod_on(C).name, release=release_on_last_node))
@@ -514,6 +524,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
         {},
     ),
     "unfinished-upgrade": lambda: upgraded("v1.13.14"),
+    "unknown-scripts": lambda: with_scripts({"start-db.sh": "0" * 64}),
     "ovs-release": lambda: release("3.1.4"),
 }
 """For each condition ID, a function that builds a cluster with only that condition."""
@@ -597,6 +608,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "certificate-invalid": (lambda: with_chain("certificate has expired"), "certificate-expired"),
     "logs-not-read": (lambda: with_exec_error(Subject.SERVER), "possible-error"),
     "unfinished-upgrade": (lambda: upgraded("v1.13.15"), ""),
+    "unknown-scripts": (lambda: with_scripts(None), ""),
     "recent-error": (lambda: with_log_line("ovsdb-server: fsync failed", None), "possible-error"),
     "possible-error": (lambda: with_log_line("ovsdb-client: receive failed (Connection reset by peer)", 20), ""),
     "empty-nb": (lambda: with_symptom(SymptomKind.UNREAD_PORTS), "ports-not-checked"),

@@ -15,6 +15,7 @@ from harness.cli.options.common import (
     DIRECTORY,
     FILE,
     PATH,
+    accept_option,
     details_option,
     from_option,
     max_stall_option,
@@ -211,6 +212,7 @@ _SELECTION_OPTIONS = ("faults", "shard", "dask")
     help="Allow a plan or procedure to lose quorum temporarily while it restarts members. "
     "A plan that was saved with this option fails the gate without it.",
 )
+@accept_option
 @stub_option
 @click.option(
     "--strict",

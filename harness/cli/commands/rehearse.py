@@ -18,6 +18,7 @@ from harness.cli.options.budget import depth_option, parse_duration, start_timeo
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
+    accept_option,
     combine_options,
     details_option,
     files_argument,
@@ -186,6 +187,7 @@ _options = combine_options(
             help="Start with these members as the leaders of nb and sb. Default: the leaders in the cluster file.",
         ),
         max_stall_option,
+        accept_option,
         click.option("--no-config", is_flag=True, help="Ignore ovnswap.toml."),
         click.option(
             "--pace", type=click.FloatRange(0, 3600), default=0.0, help="Delay between steps, in cluster seconds."

@@ -10,6 +10,7 @@ from harness.errors import BadInput
 lazy from harness.cli.inputs.cluster_source import ClusterSource
 lazy from harness.cli.inputs.stated_cluster import read_default_releases
 lazy from harness.cli.output import print_message
+lazy from harness.cluster.running_releases import accept_scripts
 lazy from harness.cluster.spec import ClusterSpec
 lazy from harness.pasted import cluster_spec
 lazy from harness.report.rehearsal.lab import format_uncopied
@@ -32,7 +33,7 @@ def build_lab_from_source(
 ) -> cluster_spec.LabFromFiles:
     """Implement :func:`build_lab_spec`, and also return the assumptions and the collection time of the input files."""
     if not source.files:
-        spec = source.spec()
+        spec = _with_acceptance(source.spec(), source)
         _report_uncopied(spec)
         return cluster_spec.LabFromFiles(spec, (), ())
     for name in ("members", "spares"):
@@ -45,6 +46,7 @@ def build_lab_from_source(
     cluster = cluster_spec.spec_from_files(
         source.files, source.options, partial(read_default_releases, context, source.recorded)
     )
+    cluster = replace(cluster, spec=_with_acceptance(cluster.spec, source))
     initial_faults = cluster.spec.begin
     cluster = replace(
         cluster, spec=replace(cluster.spec, begin=tuple(dict.fromkeys((*initial_faults, *source.initial_faults()))))
@@ -69,6 +71,10 @@ def build_lab_from_source(
         )
         return replace(cluster, spec=replace(cluster.spec, files=()))
     return cluster
+
+
+def _with_acceptance(spec: ClusterSpec, source: ClusterSource) -> ClusterSpec:
+    return replace(spec, versions=accept_scripts(spec.versions, source.options.accepted))
 
 
 def _report_uncopied(spec: ClusterSpec) -> None:

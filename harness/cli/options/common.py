@@ -329,8 +329,8 @@ accept_option = shared_option(
     metavar="ID:TEXT",
     multiple=True,
     callback=_parse,
-    help="Accept a risk: recent-error:TEXT for errors that contain TEXT, file-not-verified:NODE or "
-    "low-disk-space:NODE. Repeatable.",
+    help="Accept a risk: recent-error:TEXT for errors that contain TEXT, file-not-verified:NODE, "
+    "low-disk-space:NODE or unknown-scripts:FINGERPRINT. Repeatable.",
 )
 
 

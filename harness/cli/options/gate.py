@@ -14,6 +14,8 @@ lazy from harness.cli.output import (
     print_message,
 )
 lazy from harness.cluster import Versions
+lazy from harness.cluster.preflight import Acceptance
+lazy from harness.cluster.running_releases import accept_scripts
 lazy from harness.cluster.spec import ClusterSpec
 lazy from harness.gate.baselines.read_files import hash_file
 lazy from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
@@ -85,6 +87,8 @@ class GateOptions(OptionGroup):
     """The options that a replay command can omit, because ``ovnswap rehearse`` reads them from ovnswap.toml."""
     base_reference: str | None = None
     """The Git commit that ``--base`` names."""
+    accepted: tuple[Acceptance, ...] = ()
+    """The values of ``--accept-finding``."""
 
     @property
     def program_lab(self) -> ClusterSpec:
@@ -205,6 +209,7 @@ class OptionResolver:
         if not options.froms:
             return _with_default_releases(options)
         spec = self._read_cluster(options.froms, options.cluster, select_stated_cluster(config))
+        spec = replace(spec, versions=accept_scripts(spec.versions, options.accepted))
         if options.members or options.mutants:  # Another size needs other nodes, but keeps the releases.
             return replace(options, froms=(), profiles=(spec.versions,))
         return replace(options, profiles=(spec.versions,), user_cluster=spec)

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.cluster.script_caveats import find_unaccepted_scripts
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.switches import find_worst_restarts
 from harness.emulator import machine_events
@@ -237,6 +238,8 @@ def gate_controller(
     tested = {result.event_argument for result in results}
     untested = [argument for argument in events if argument not in tested]
     codes = [*map(_event_exit_code, results), *(ExitCode.INCONCLUSIVE for _ in untested)]
+    if find_unaccepted_scripts([spec.versions]) is not None:
+        codes.append(ExitCode.INCONCLUSIVE)
     code = ExitCode.INTERRUPTED if stop.signal_received else overall_exit_code(codes)
     logs = {settings.log_path(result, outcome): outcome.output for result in results for outcome in result.failed_runs}
     lines = list(_format_report(controller, results, code, time.monotonic() - started_at, settings))

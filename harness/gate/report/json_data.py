@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.cluster import Versions
+from harness.cluster.running_releases import find_modeled_release
 from harness.gate.baselines.compare import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.gate.bash_check import serialize_bash_check
 from harness.gate.cluster_matrix import ClusterVariant
@@ -192,4 +193,9 @@ def cluster_variant_data(variant: ClusterVariant) -> dict[str, Any]:
 
 
 def _versions_data(versions: Versions) -> dict[str, str]:
-    return {"kubernetes": ".".join(map(str, versions.kubernetes)), "kubeOvn": versions.kube_ovn, "ovs": versions.ovs}
+    return {
+        "kubernetes": ".".join(map(str, versions.kubernetes)),
+        "kubeOvn": versions.kube_ovn,
+        "modeledKubeOvn": find_modeled_release(versions.kube_ovn),
+        "ovs": versions.ovs,
+    }

@@ -19,7 +19,7 @@ from harness.gate.gaps import Gap
 from harness.gate.releases import describe_versions, name_versions
 from harness.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, FailureMode, GateResult
 from harness.report.rehearsal.brief import WIDTH, Remark, list_disruptions, list_omissions
-from harness.report.rehearsal.lab import list_omitted_remarks, list_uncopied_remarks
+from harness.report.rehearsal.lab import list_omitted_remarks, list_script_remarks, list_uncopied_remarks
 from harness.report.wording import format_violation
 from harness.runbooks.lint import WARNING
 from harness.runbooks.lint.rules import NOT_REACHED
@@ -85,6 +85,9 @@ def list_run_warnings(result: GateResult) -> list[Remark]:
         warnings.append(Remark("warning", mismatch, "ko plugin syntax"))
     if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
         warnings.append(Remark("warning", unexamined))
+    # The reason for an inconclusive verdict already has the warning about unknown scripts.
+    remarks = list_script_remarks([variant.versions for variant in result.tested_variants])
+    warnings += [remark for remark in remarks if remark.text != result.inconclusive_reason]
     for run in result.other_releases:
         if run.problem:
             text = f"on {describe_versions(run.versions, has_ovs=False)}, a run fails: {format_violation(run.problem)}"

@@ -30,7 +30,7 @@ from harness.cluster.running_releases import find_central_releases, find_deletin
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis.conditions.access import advise_kubelet_restart
-from harness.procedures.diagnosis.releases import advise_upgrade, find_release_warnings
+from harness.procedures.diagnosis.releases import advise_upgrade, detect_unknown_scripts, find_release_warnings
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck, request_joiner_status
 from harness.util.phrases import count_noun, join_names
 
@@ -495,7 +495,7 @@ def check_version(view: ClusterView, kick_first: bool) -> list[Check]:
 
     ``kick_first`` means that the plan kicks a member before it updates NODE_IPS.
     """
-    warnings = list(find_release_warnings(view))
+    warnings = [*find_release_warnings(view), *detect_unknown_scripts.detect(view)]
     if kick_first and (release := find_deleting_release(view)):
         seen = f"in Kube-OVN {release}, the leader deletes its database if there are fewer members than NODE_IPS lists"
         why = "a kick before NODE_IPS is updated triggers this"

@@ -1,8 +1,8 @@
 """Findings and preflight checks that depend on the Kube-OVN release.
 
-They cover an unfinished upgrade of ovn-central, releases that ovnswap was not checked against, and releases with a
-known bug, such as deleting the database. They also cover plans that rely on behavior that the scripts of some releases
-lack.
+They cover an unfinished upgrade of ovn-central, releases and scripts that ovnswap was not checked against, and
+releases with a known bug, such as deleting the database. They also cover plans that rely on behavior that the scripts
+of some releases lack.
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
 from harness.cluster.evidence import START_SECONDS
 from harness.cluster.kube_ovn_releases import keeps_kicked_pod_ready, newest_examined, omits_tls_keys
 from harness.cluster.names import CONTROLLER
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, REFUSED, WARN, Check
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, REFUSED, UNKNOWN_SCRIPTS, WARN, Check
 from harness.cluster.running_releases import (
     describe_unexamined,
     find_central_releases,
@@ -20,7 +20,9 @@ from harness.cluster.running_releases import (
     find_running_pods,
     find_template_releases,
     find_unexamined,
+    resolve_tag,
 )
+from harness.cluster.script_caveats import UNKNOWN_SCRIPTS_PROBLEM, describe_uncompared_checker
 from harness.cluster.tls import is_tls_enabled
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.steps.base import Step
@@ -54,6 +56,20 @@ def detect_unfinished_upgrade(view: ClusterView, files: Files) -> Iterator[Check
         todo,
         evidence=tuple(f"pod {pod.name}: Kube-OVN {pod.release}" for pod in outdated),
     )
+
+
+@condition(UNKNOWN_SCRIPTS, blocks_plans=False, has_plan_check=True)
+def detect_unknown_scripts(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if the checksums of ovn-central's scripts were read, and no examined release has them."""
+    scripts = view.versions.scripts
+    if scripts is not None and not scripts.releases:
+        yield Observation(
+            UNKNOWN_SCRIPTS_PROBLEM,
+            "a pod may start, join or recover differently from the simulator, so a rehearsal does not pass",
+            "upgrade ovnswap, or try the change on a test cluster with the same image and then rehearse with "
+            f"{scripts.acceptance.option}",
+            evidence=("the SHA-256 checksums of the start script and the probes in /kube-ovn",),
+        )
 
 
 def advise_upgrade(view: ClusterView, release: str) -> tuple[str, tuple[str, ...]]:
@@ -143,6 +159,18 @@ def find_release_warnings(view: ClusterView) -> Iterator[Check]:
             f"its plans and its simulator are based on {join_names(dict.fromkeys(unexamined.values()))}",
             "upgrade ovnswap, or try the change on a test cluster with the same releases first",
         )
+    if caveat := describe_uncompared_checker(view.versions):
+        yield Check("VERSION", WARN, caveat, *_explain_assumed_release(view))
+
+
+def _explain_assumed_release(view: ClusterView) -> tuple[str, str]:
+    """Return the consequence and the fix for an image that was recognized only by its scripts."""
+    scripts = view.versions.scripts
+    assert scripts is not None
+    if scripts.is_newer_patch:
+        return "the leader checker can restart servers and kick members", "upgrade ovnswap when convenient"
+    why = f"ovnswap applies the rules of {resolve_tag(view, scripts.tag)}, including any known bug of that release"
+    return why, "if the image is based on another release with these scripts, put that release in its tag"
 
 
 def check_readiness_after_kick(view: ClusterView, steps: Iterable[Step]) -> list[Check]:
@@ -171,7 +199,7 @@ def check_leader_lookup(view: ClusterView, joining: Iterable[str]) -> list[Check
     checks = []
     for host in dict.fromkeys(joining) if is_tls_enabled(view) else ():
         # Only the script of the joining server matters. It comes from the template, or from the pod that is there.
-        own = (pod.release for pod in find_running_pods(view) if pod.node == view.name_at(host))
+        own = (resolve_tag(view, pod.release) for pod in find_running_pods(view) if pod.node == view.name_at(host))
         release = next(filter(omits_tls_keys, (*find_template_releases(view), *own)), "")
         if release and find_allowed_leaders(view, host) is not None:
             seen = f"{view.name_at(host)} is first in NODE_IPS, and would bootstrap a second cluster instead of joining"

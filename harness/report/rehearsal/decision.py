@@ -15,7 +15,12 @@ from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_step
 from harness.report.rehearsal.baseline import Baseline
 from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
 from harness.report.rehearsal.cluster_warnings import describe_cluster_warnings
-from harness.report.rehearsal.lab import list_omitted_remarks, list_release_remarks, list_uncopied_remarks
+from harness.report.rehearsal.lab import (
+    list_omitted_remarks,
+    list_release_remarks,
+    list_script_remarks,
+    list_uncopied_remarks,
+)
 from harness.report.rehearsal.risks import Risk, list_risks
 from harness.report.rehearsal.text import describe_gaps, describe_runs, find_worst_failure
 from harness.runner.runner import procedure_option
@@ -105,6 +110,8 @@ def _recommend(rehearsal: Rehearsal) -> str:
         return "Do not make this change. Fix the cause, and rehearse again."
     if rehearsal.again.differing:
         return "Do not rely on this rehearsal."
+    if rehearsal.unaccepted_scripts is not None:
+        return "Do not approve yet. The lab does not model your image's scripts, so try the change on a test cluster."
     if rehearsal.verdict != PASSED:
         if rehearsal.coverage_level == FIRST_ROUND and not describe_gaps(rehearsal):
             return "Complete the rehearsal before you approve, unless your policy accepts the first round."
@@ -114,7 +121,7 @@ def _recommend(rehearsal: Rehearsal) -> str:
         return "Do not approve yet. Fix the cluster's problems that the lab did not copy, and rehearse again."
     if not rehearsal.options.cluster_files:
         return "The procedure passed on an example cluster. Rehearse with your cluster file before you approve."
-    if any(_list_limits(rehearsal)):
+    if any(_list_limits(rehearsal)) or list_script_remarks([rehearsal.case.spec.versions]):
         return "Go ahead, if you accept the remaining risks and the limits of the test."
     return "Go ahead, if you accept the remaining risks."
 

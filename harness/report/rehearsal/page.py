@@ -12,6 +12,7 @@ from harness import __version__
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.running_releases import describe_modeled_release
 from harness.cluster.runs.recording import Recording
 from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.steps import Backup, RunCommand, Step
@@ -175,7 +176,7 @@ def _release_facts(rehearsal: Rehearsal, origin: LabOrigin) -> Iterator[tuple[st
     """Yield the tested releases, and the values that had to be assumed, which may include some of them."""
     versions = rehearsal.case.spec.versions
     yield "Kubernetes", ".".join(map(str, versions.kubernetes))
-    yield "Kube-OVN", clean(versions.kube_ovn)
+    yield "Kube-OVN", clean(describe_modeled_release(versions.kube_ovn))
     yield "OVS", clean(versions.ovs) if rehearsal.backend == "sim" else "as installed on the test machine"
     yield "ovnswap", __version__
     if origin.assumptions:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain, groupby
 
+from harness.cluster.preflight import UNKNOWN_SCRIPTS
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.events import IMPACT_EVENTS, Event, EventKind
 from harness.cluster.spec import ClusterSpec
@@ -270,6 +271,8 @@ def evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
 def suggest_next_command(rehearsal: Rehearsal) -> str:
     if (failure := find_worst_failure(rehearsal)) is not None:
         return f"next: {failure_replay_command(rehearsal, failure.shortest_run)}"
+    if rehearsal.unaccepted_scripts is not None:
+        return f"next: ovnswap explain {UNKNOWN_SCRIPTS}"
     if rehearsal.verdict == INCOMPLETE:
         return _suggest_complete_rehearsal(rehearsal)
     return "next: use -v for details, or --report DIR for an HTML report"

@@ -7,6 +7,7 @@ from typing import Any
 from urllib.parse import quote
 
 from harness import __version__
+from harness.cluster.running_releases import describe_modeled_release, find_modeled_release
 from harness.emulator.stubs import describe_stubs, get_stubs
 from harness.procedures.plan import API_VERSION
 from harness.runbooks.lint import ERROR, NOTE, RULES, WARNING, LintFinding
@@ -46,7 +47,8 @@ def format_lint_report(
     if inconclusive_reason:
         report.append(f"inconclusive: {clean(inconclusive_reason)}")
     elif releases and all(finding.level != ERROR for finding in findings):
-        report.append(f"checked for Kube-OVN {clean(' and '.join(releases))}; use --kube-ovn to check another release")
+        modeled = " and ".join(map(describe_modeled_release, releases))
+        report.append(f"checked for Kube-OVN {clean(modeled)}; use --kube-ovn to check another release")
     counts = ", ".join(
         count_noun(sum(finding.level == level for finding in findings), level) for level in (ERROR, WARNING, NOTE)
     )
@@ -81,6 +83,7 @@ def lint_report_data(
         ],
         "stubs": [stub.as_dict() for stub in get_stubs()],
         "kubeOvnReleases": list(releases),
+        "modeledKubeOvnReleases": list(map(find_modeled_release, releases)),
         "inconclusiveReason": inconclusive_reason or None,
         "findings": [finding.as_dict() for finding in findings],
     }

@@ -19,6 +19,7 @@ import urllib3
 from kubernetes.client.exceptions import ApiException
 
 from harness.cluster import CENTRAL, DATABASES
+from harness.cluster.kube_ovn_scripts import find_checksums
 from harness.errors import BadInput, Inconclusive, Locked, OvnswapError, Refused, StepFailed, WaitTimeout
 from harness.executor import Reply
 from harness.executors.backend import ApiRequestError
@@ -27,6 +28,7 @@ from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, lease, list_cache, node_directory, ovsdb_commands, permissions, pod_exec
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 from tests.support.cluster_descriptions import build_cluster
+from tests.support.collect.script_checksums import format_checksums
 from tests.support.messages import mentions, numbers_in
 from tests.support.operations.api_faults import edit_next_response, failing, intercept_once
 from tests.support.operations.backend_adapter import LabJob, finished_job, lab, real  # noqa: F401
@@ -470,6 +472,34 @@ def test_ovs_version_is_queried_again_after_failure(lab, scripted, commands):
     assert (scripted.view().versions.ovs, scripted.view().versions.ovs) == ("", "")
     lab.sleep(60)
     assert scripted.view().versions.ovs == version != ""
+
+
+def test_script_checksums_are_read_once(lab, scripted, commands):
+    del scripted.versions
+    assert lab.view().versions.kube_ovn in scripted.view().versions.scripts.releases
+    lab.sleep(60)
+    scripted.view()
+    assert sum(command[0] == "sha256sum" for _, command, _ in commands.sent) == 1
+
+
+def test_script_checksums_are_queried_again_after_failure(lab, scripted, commands):
+    del scripted.versions
+    commands.answers = [ExecResult(ExecOutcome.DONE, 0, b"ovsdb-server (Open vSwitch) 3.7.1\n", b""), TIMEOUT]
+    assert (scripted.view().versions.scripts, scripted.view().versions.scripts) == (None, None)
+    lab.sleep(60)
+    assert scripted.view().versions.scripts.releases
+
+
+@pytest.mark.parametrize("release", ["v1.16.24", ""], ids=["other-release", "unknown"])
+def test_scripts_in_pod_take_precedence_over_tag_if_they_are_known(lab, scripted, commands, release):
+    del scripted.versions
+    lines = format_checksums(find_checksums(release) if release else {"start-db.sh": "0" * 64}).splitlines(True)
+    stderr = "".join(line for line in lines if line.startswith("sha256sum"))
+    stdout = "".join(line for line in lines if line not in stderr)
+    commands.answers = [TIMEOUT, ExecResult(ExecOutcome.NONZERO, 1, stdout.encode(), stderr.encode())]
+    versions = scripted.view().versions
+    assert versions.kube_ovn == (release or lab.view().versions.kube_ovn)
+    assert bool(versions.scripts.releases) is bool(release)
 
 
 def test_northd_probe_interval_is_queried_again_after_failure(lab, scripted, commands):

@@ -1,5 +1,7 @@
 """A cluster file records the checksums of ovn-central's scripts, which identify the release."""
 
+import re
+import shlex
 from contextlib import closing
 
 import pytest
@@ -7,9 +9,13 @@ import pytest
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, Text, create_cluster, diagnose, read_cluster
 from harness.cluster.kube_ovn_scripts import CHECKSUM_COMMAND, SCRIPT_NAMES, find_checksums
+from harness.pasted.collect import script
 from harness.pasted.collect.redaction import redact
+from harness.tape import Tape
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.collect.script_checksums import format_checksums
+from tests.support.truth.console import run_command
+from tests.support.truth.lab import Lab
 
 pytestmark = pytest.mark.slow
 
@@ -35,6 +41,14 @@ def test_collect_reads_checksums_once_and_missing_scripts_are_not_faults(collect
     view = read_view(collected)
     assert view.versions.scripts.releases == ("v1.16.0", "v1.16.1", "v1.16.2")
     assert (view.versions.kube_ovn, view.remarks, list(diagnose(view))) == ("v1.16.2", (), [])
+
+
+def test_lab_reports_checksums_of_its_release_to_script_of_collect():
+    inside = re.search(r"(?ms)^inside='(.*?)'$", script())[1]
+    with closing(Lab(ClusterSpec(versions=V1_16_2), Tape())) as lab:
+        pod = lab.view().pods_of("ovn-central")[0].name
+        command = ["kubectl", "-n", "kube-system", "exec", pod, "--", "sh", "-c", inside, "sh", "PREFIX", ""]
+        assert f"$ PREFIX {' '.join(CHECKSUM_COMMAND)}\n{OUTPUT}" in run_command(lab, shlex.join(command)).out
 
 
 @pytest.mark.parametrize("checksums", [find_checksums("v1.16.2"), dict.fromkeys(SCRIPT_NAMES, "5" * 64), {}])

@@ -108,6 +108,7 @@ CATALOGUE: tuple[Condition, ...] = (
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,
         releases.detect_unfinished_upgrade,
+        releases.detect_unknown_scripts,
         installation.detect_known_ovs_bugs,
     ),
 )
