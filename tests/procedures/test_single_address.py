@@ -108,6 +108,8 @@ def test_interrupted_change_starts_no_standalone_server(verb, stop, is_rollback,
     members = 2 if verb == "remove" else 1
     with closing(create_cluster("sim", ClusterSpec(members=members, spares=2 - members, versions=V1_17_6))) as lab:
         plan = plan_change(lab.view(), old, new)
+        if is_rollback and not plan.steps[stop - 1].safe_point and isinstance(plan.steps[stop - 1], steps.Remove):
+            stop += 1  # A rollback between the two kicks finishes the removal first.
         Runner(lab, replace(plan, steps=plan.steps[:stop])).run()
         lab.sleep(30.0)
         if is_rollback:

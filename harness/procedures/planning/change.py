@@ -14,7 +14,7 @@ from harness.procedures.planning import lookup
 from harness.procedures.planning.order.model import CommandKind
 from harness.procedures.planning.order.to_steps import ChosenOrder
 from harness.procedures.planning.validation import NO_ORDER
-from harness.procedures.steps import SetEnv, Step
+from harness.procedures.steps import AwaitVoter, RollNextPod, SetEnv, Step
 
 MEMBERS_FOR_RESTART = 3
 """The number of members that a cluster needs to keep quorum while one of them restarts."""
@@ -105,6 +105,8 @@ def check_change(
         for check in plan_checks.check_restart_quorum(view, members, accept_stall=accept_stall):
             yield _adapt_restart_advice(view, change, check)
     first_new_value = next((value for value in new_values if value != view.node_ips), final_value)
+    if _is_set_after_join(plan_steps, first_new_value):
+        first_new_value = view.node_ips  # The new node has the data by the time that it becomes the first address.
     yield from plan_checks.check_first_address(view, first_new_value)
     only_clients_remain = best.change.is_done(best.change.initial_state)
     may_kick_first = not only_clients_remain and not best.change.leader_deletes_database
@@ -114,6 +116,19 @@ def check_change(
     if not best.order.steps and not only_clients_remain:
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, why="the search starts from the cluster's current state")
+
+
+def _is_set_after_join(plan_steps: Sequence[Step], node_ips: tuple[str, ...]) -> bool:
+    """Return whether the plan waits for the first node in ``node_ips`` to join before it sets that value."""
+    joined: set[str] = set()
+    for step in plan_steps:
+        if isinstance(step, AwaitVoter):
+            joined.add(step.address)
+        elif isinstance(step, RollNextPod) and step.newcomer:
+            joined.add(step.newcomer)
+        elif isinstance(step, SetEnv) and step.workload == CENTRAL and step.addresses == node_ips:
+            return not joined.isdisjoint(node_ips[:1])
+    return False
 
 
 def _check_single_address(view: ClusterView, change: Change, best: ChosenOrder) -> Iterator[Check]:
