@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, saved_fields
-from harness.cluster.kube_ovn_releases import ovs_patch_release
+from harness.cluster.kube_ovn_releases import ovs_patch_release, probes_check_files
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 
 TIMER_MARGIN = 2.0
@@ -87,6 +87,12 @@ SINCE_OVS_3_3 = CostProfile(
 MEMORY_PER_MIB = 27
 """The peak memory of an ovn-central container, as a multiple of the total size of its two files."""
 
+PROBE_MEMORY_PER_MIB = 10
+"""The peak memory of a probe that runs ``ovsdb-tool check-cluster``, as a multiple of that file's size."""
+
+CONCURRENT_PROBES = 2
+"""The readiness and the liveness probe can run at the same time. Each of them checks one file after the other."""
+
 
 def cost_profile(ovs: str) -> CostProfile:
     """Return the costs of an OVS release such as ``3.5.0`` or ``newest``. An unknown release gets the higher costs."""
@@ -100,9 +106,21 @@ def cluster_costs(view: ClusterView) -> CostProfile:
     return cost_profile(view.versions.ovs or ovs_patch_release(view.versions.kube_ovn))
 
 
-def peak_memory_mib(sizes: DatabaseSizes) -> int:
-    """Return the memory that both servers and ovn-northd are expected to need in one container during a change."""
-    return MEMORY_PER_MIB * (sizes.nb + sizes.sb)
+def peak_memory_mib(sizes: DatabaseSizes, kube_ovn: str) -> int:
+    """Return the memory that the servers, ovn-northd and the probes are expected to need in one container.
+
+    The probes of an unknown release are assumed to read the files.
+    """
+    mib = MEMORY_PER_MIB * (sizes.nb + sizes.sb)
+    if not kube_ovn or probes_check_files(kube_ovn):
+        mib += CONCURRENT_PROBES * PROBE_MEMORY_PER_MIB * max(sizes)
+    return mib
+
+
+def expected_start_seconds(view: ClusterView, sizes: DatabaseSizes) -> float:
+    """Return the time for which a container is expected to fail its probes while it loads both databases or joins."""
+    costs = cluster_costs(view)
+    return max(costs.load, costs.send_snapshot + costs.install_snapshot) * (sizes.nb + sizes.sb)
 
 
 def expected_pause(view: ClusterView, database: Database) -> float:

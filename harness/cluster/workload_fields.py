@@ -10,8 +10,10 @@ rollout replaces every pod in which it differs from the template.
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
+
+from harness.cluster.liveness_probe import LivenessProbe, read_liveness_probe, shows_probe_settings
 
 type Object = Mapping[str, Any]
 
@@ -45,6 +47,9 @@ class WorkloadSettings:
     is_being_deleted: bool
     referenced_variables: tuple[str, ...]
     """Environment variables that get their value from ``valueFrom``."""
+    shows_probes: bool = field(default=False, repr=False, compare=False)
+    liveness_probe: LivenessProbe | None = field(default=None, repr=False, compare=False)
+    """The probe that limits a container's start. None means that there is none only if ``shows_probes`` is true."""
 
 
 def read_workload_settings(item: Object, container: Object) -> WorkloadSettings:
@@ -64,6 +69,8 @@ def read_workload_settings(item: Object, container: Object) -> WorkloadSettings:
         controller=next((f"{owner.get('kind')}/{owner.get('name')}" for owner in owners), ""),
         is_being_deleted=bool(metadata.get("deletionTimestamp")),
         referenced_variables=tuple(entry["name"] for entry in container.get("env") or [] if "valueFrom" in entry),
+        shows_probes=shows_probe_settings(container),
+        liveness_probe=read_liveness_probe(container),
     )
 
 

@@ -34,6 +34,7 @@ from harness.cluster.log_lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.script_recognition import recognize_scripts
 from harness.cluster.status_precedence import RESTARTED_EMPTY
+from harness.cluster.workload_fields import read_workload_settings
 from harness.procedures.diagnosis.unread_files import give_up_copy
 from tests.support.views import Cluster, central_pod, healthy, names_of, server_id
 
@@ -340,6 +341,15 @@ def with_size(sb_mib: int, memory_limit_mib: int = 0, northd_probe_ms: int | Non
     return replace(view, reports=reports, pods=pods, northd_probe_ms=northd_probe_ms), {}
 
 
+def with_liveness_probe(*, failure_threshold: int) -> Situation:
+    view, files = with_size(40)
+    probe = {"periodSeconds": 1, "failureThreshold": failure_threshold}
+    item = {"metadata": {}, "spec": {}}
+    settings = read_workload_settings(item, {"readinessProbe": probe, "livenessProbe": probe})
+    central, *clients = view.workloads
+    return replace(view, workloads=(replace(central, settings=settings), *clients)), files
+
+
 def release(ovs: str = "", kube_ovn: str = "v1.13.15") -> Situation:
     cluster = healthy(3).kube_ovn(kube_ovn)
     cluster.versions = replace(cluster.versions, ovs=ovs)
@@ -518,6 +528,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
     "northd-probe-too-short": lambda: with_size(40, northd_probe_ms=1000),
     "memory-limit-too-low": lambda: with_size(40, memory_limit_mib=500),
+    "liveness-probe-too-short": lambda: with_liveness_probe(failure_threshold=3),
     "election-timer-too-short": lambda: with_size(200),
     "election-timer-overridden": lambda: (
         healthy(3).put_workload("ovn-central", saved={"election-timer-sb": 2000}).view(),
@@ -645,6 +656,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "VERSION": (lambda: release(kube_ovn=""), ""),
     "northd-probe-too-short": (lambda: with_size(40, northd_probe_ms=0), ""),
     "memory-limit-too-low": (lambda: with_size(40, memory_limit_mib=4096), ""),
+    "liveness-probe-too-short": (lambda: with_liveness_probe(failure_threshold=30), ""),
     "election-timer-too-short": (lambda: with_size(40), ""),
     "election-timer-overridden": (
         lambda: (healthy(3).put_workload("ovn-central", saved={"minReadySeconds": 5}).view(), {}),

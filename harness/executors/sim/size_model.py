@@ -20,6 +20,13 @@ The server first parses its file, then starts the timer, and then builds the row
 ovsdb/ovsdb-server.c). If the timer expires meanwhile, it starts an election before it has contacted the leader.
 """
 
+STORING_SHARE_OF_JOIN = 0.5
+"""The estimated fraction of a join in which the server parses and stores the snapshot, before it builds the rows.
+
+Its file has not joined until then, which fails the probes of some Kube-OVN releases. The model stores a snapshot as
+soon as it arrives, so it spends this time before the server asks to join.
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class SizeModel:
@@ -49,10 +56,14 @@ class SizeModel:
     def attach(self, server: Process, database: Database) -> None:
         """Make each snapshot that ``server`` receives occupy both that server and the sender."""
         server.on_snapshot = partial(self._transfer_snapshot, server, database)
+        if server.disk.joining:
+            seconds = self.costs.install_snapshot * STORING_SHARE_OF_JOIN * self.sizes.of(database)
+            server.occupy(round(seconds * _US_PER_SECOND))
 
     def _transfer_snapshot(self, receiver: Process, database: Database, sender: Process) -> None:
         self._occupy(sender, database, self.costs.send_snapshot)
-        self._occupy(receiver, database, self.costs.install_snapshot)
+        share = 1 - STORING_SHARE_OF_JOIN if receiver.disk.joining else 1.0
+        self._occupy(receiver, database, self.costs.install_snapshot * share)
 
     def compact(self, server: Process, database: Database) -> None:
         self._occupy(server, database, self.costs.compaction)

@@ -516,6 +516,7 @@ collect() { # Print the body of the cluster file.
     desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable
     ovnswap/temporary-min-ready-seconds ovnswap/previous-progress-deadline-seconds
     ovnswap/previous-min-ready-seconds ovnswap/previous-replicas progressDeadlineSeconds readinessProbe podAntiAffinity
+    livenessProbe startupProbe initialDelaySeconds periodSeconds failureThreshold
     ovnswap/previous-election-timer-nb ovnswap/previous-election-timer-sb
     ports hostPort ownerReferences controller deletionTimestamp subPath subPathExpr" \
     -n "$namespace" "$kinds")

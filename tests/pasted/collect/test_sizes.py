@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database, sizes
+from harness.cluster.liveness_probe import get_default_probe
 from harness.cluster.northd import parse_probe_interval
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, read_memory_limit
@@ -55,6 +56,12 @@ def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
     assert (view.file_bytes(NB), view.file_bytes(SB)) == (3 * MIB, 30 * MIB)
     assert (view.election_timer_ms, view.memory_limit, view.northd_probe_ms) == (4000, 1024 * MIB, 7000)
     assert view.remarks == ()
+
+
+@pytest.mark.parametrize("form", ["plain", "redacted"])
+def test_cluster_file_has_liveness_probe(collected, form):
+    settings = read_cluster([Text("cluster.txt", collected[form])]).view.workload("ovn-central").settings
+    assert (settings.shows_probes, settings.liveness_probe) == (True, get_default_probe(V1_17_6.kube_ovn))
 
 
 def test_sizes_are_read_from_listing_without_dates_as_lab_prints_it(collected):

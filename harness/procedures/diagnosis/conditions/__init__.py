@@ -105,6 +105,7 @@ CATALOGUE: tuple[Condition, ...] = (
         plan_blockers.detect_unsafe_release,
         size.detect_short_northd_probe,
         size.detect_low_memory_limit,
+        size.detect_short_liveness_probe,
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,
         releases.detect_unfinished_upgrade,

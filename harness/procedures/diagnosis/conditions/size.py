@@ -1,18 +1,20 @@
-"""Conditions for databases that have outgrown the election timer, ovn-northd's probe interval or the memory limit."""
+"""Conditions for databases that have outgrown the election timer, a probe's time limit or the memory limit."""
 
 import json
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, installers, northd, saved_fields
 from harness.cluster.costs import (
     cluster_costs,
     expected_pause,
+    expected_start_seconds,
     next_timer_ms,
     peak_memory_mib,
     saved_timer_ms,
     suggested_timer_ms,
 )
+from harness.cluster.liveness_probe import get_default_probe
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, database_sizes
 from harness.procedures.diagnosis import advice_commands
@@ -21,6 +23,8 @@ from harness.procedures.steps import command_lines
 
 MEMORY_MARGIN = 1.5
 """The suggested memory limit, as a multiple of the expected peak."""
+START_MARGIN = 2
+"""The time that the liveness probe must allow, as a multiple of the expected start. Other hardware can be that slow."""
 SUGGESTED_PROBE_MS = 180_000
 """The probe interval that Kube-OVN uses for the servers, and that v1.12.0 used for ovn-northd."""
 MIN_PROBE_MS = 1000
@@ -81,21 +85,51 @@ def _set_timer(view: ClusterView, database: Database, leader: str, timer_ms: int
 def detect_low_memory_limit(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if an ovn-central container is expected to need more memory than its limit."""
     sizes, limit = database_sizes(view), view.memory_limit
-    if sizes is None or limit is None or (peak_mib := peak_memory_mib(sizes)) * MIB <= limit:
+    if sizes is None or limit is None or (peak_mib := peak_memory_mib(sizes, view.versions.kube_ovn)) * MIB <= limit:
         return
     target = f"{math.ceil(peak_mib * MEMORY_MARGIN / 1024)}Gi"
-    todo = f"raise the limit to {target}; this restarts every {CENTRAL} pod"
-    can_restart = _can_restart_pods(view)
-    if not can_restart:
-        todo += ", so wait until the cluster has at least three members and all are healthy"
+    todo = f"raise the limit to {target}; {_describe_restart(view)}"
     helm_advice = installers.describe_helm_value(installers.MEMORY_LIMIT_VALUE, target)
     yield Observation(
         f"with {sizes}, {CENTRAL} is expected to need {peak_mib} MiB of memory, but its limit is {limit // MIB} MiB",
         "the kernel may kill the leader while a restarted pod downloads the databases",
         f"{todo}. Also raise it in your manifests. With Helm, {helm_advice}",
-        commands=_raise_memory_limit(view, target) if can_restart else (),
+        commands=_patch_container(view, {"resources": {"limits": {"memory": target}}}),
         evidence=(f"the sizes of the database files, and resources.limits.memory of the {CENTRAL} pods",),
     )
+
+
+@condition("liveness-probe-too-short", blocks_plans=False)
+def detect_short_liveness_probe(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if the kubelet may restart a container before it has loaded the databases or has joined."""
+    sizes, central = database_sizes(view), view.workload(CENTRAL)
+    if sizes is None or central is None:
+        return
+    if central.settings is not None and central.settings.shows_probes:
+        probe, basis = central.settings.liveness_probe, ""
+    else:
+        probe, basis = get_default_probe(view.versions.kube_ovn), " if the probe has the chart's settings"
+    seconds = expected_start_seconds(view, sizes)
+    if probe is None or seconds * START_MARGIN <= probe.deadline:
+        return
+    # Twice the required time leaves room for the databases to grow.
+    threshold = math.ceil(2 * seconds * START_MARGIN / probe.period) + 1
+    yield Observation(
+        f"with {sizes}, a pod is expected to need {seconds:.0f} s to start or join, or twice as long on slower "
+        f"hardware, but the kubelet restarts it after {probe.deadline} s{basis}",
+        "a container that is restarted begins again, so it may never become Ready",
+        f"raise the failureThreshold of the {probe.field} to {threshold}; {_describe_restart(view)}. The charts have "
+        "no value for it, so repeat this after each upgrade",
+        commands=_patch_container(view, {probe.field: {"failureThreshold": threshold}}),
+        evidence=(f"the sizes of the database files, and the {probe.field} of {CENTRAL}",),
+    )
+
+
+def _describe_restart(view: ClusterView) -> str:
+    text = f"this restarts every {CENTRAL} pod"
+    if not _can_restart_pods(view):
+        text += ", so wait until the cluster has at least three members and all are healthy"
+    return text
 
 
 def _can_restart_pods(view: ClusterView) -> bool:
@@ -106,8 +140,11 @@ def _can_restart_pods(view: ClusterView) -> bool:
     return central.updated == central.ready == central.replicas == len(health.all_member_hosts(view)) >= 3
 
 
-def _raise_memory_limit(view: ClusterView, limit: str) -> tuple[str, str]:
-    container = {"name": CENTRAL, "resources": {"limits": {"memory": limit}}}
+def _patch_container(view: ClusterView, fields: Mapping[str, object]) -> tuple[str, ...]:
+    """Return the commands that set ``fields`` in ovn-central's container, or none if the restarts are not safe."""
+    if not _can_restart_pods(view):
+        return ()
+    container = {"name": CENTRAL, **fields}
     patch = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}}, separators=(",", ":"))
     return (
         f"kubectl patch deployment/{CENTRAL} {advice_commands.kubectl_with_namespace(view)} -p '{patch}'",
@@ -144,5 +181,10 @@ def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check
 
 def detect_warnings(view: ClusterView) -> list[Check]:
     """Return this module's warnings, which are also shown among a plan's preflight checks."""
-    conditions = detect_short_northd_probe, detect_low_memory_limit, detect_short_election_timer
+    conditions = (
+        detect_short_northd_probe,
+        detect_low_memory_limit,
+        detect_short_election_timer,
+        detect_short_liveness_probe,
+    )
     return [check for warning in conditions for check in warning.detect(view)]
