@@ -50,7 +50,8 @@ _CHECK_SCRIPT = f"""{FREE_MEMORY_SCRIPT}{LIMIT_MEMORY_SCRIPT}checksum=$(sha256su
 if [ -z "$checksum" ] || [ "$checksum" != "${{3:-}}" ]; then
   ovsdb-tool check-cluster "$1/$2" >/dev/null || {{
     code=$?
-    [ "$code" = 1 ] && python3 /kube-ovn/ovn-db-check.py "$1/$2" >/dev/null 2>&1 || exit "$code"
+    [ "$code" = 1 ] && [ -f /kube-ovn/ovn-db-check.py ] || exit "$code"
+    python3 /kube-ovn/ovn-db-check.py "$1/$2" >/dev/null 2>&1 || exit 1
   }}
 fi
 echo "$checksum"

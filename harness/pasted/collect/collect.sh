@@ -198,7 +198,7 @@ for attempt in 1 2 3; do
   [ "$code" = 1 ] || break
 done
 # Only the releases that start from a file that ends in zeros have this program, which accepts exactly those files.
-if [ "$code" = 1 ] && (
+if [ "$code" = 1 ] && [ -f /kube-ovn/ovn-db-check.py ] && (
   [ -z "$free" ] || { ulimit -c 0; ulimit -v "$((free > 4 ? free * 3 / 4 : 1))"; }
   python3 /kube-ovn/ovn-db-check.py "/etc/ovn/ovn$2_db.db"
 ) >/dev/null 2>&1; then code=0; fi

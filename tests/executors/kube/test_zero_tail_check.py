@@ -18,9 +18,12 @@ def test_check_of_image_decides_about_rejected_file(code: int, tmp_path) -> None
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
 
+    if code != 2:
+        (tmp_path / "ovn-db-check.py").touch()
+
     def run(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         env = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-        command = ["sh", "-c", program, "sh", *arguments]
+        command = ["sh", "-c", program.replace("/kube-ovn/", f"{tmp_path}/"), "sh", *arguments]
         return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
 
     assert run(CHECK_FILE_SCRIPT, str(tmp_path), "ovnnb_db.db").returncode == min(code, 1)
