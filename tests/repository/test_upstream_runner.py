@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ci.upstream.checkout import Checkout
-from ci.upstream.scripts import __main__ as command
+from ci.upstream.scripts import __main__
 from ci.upstream.scripts.pod import PROGRAMS
 from ci.upstream.scripts.record import Record
 from ci.upstream.scripts.states import ProbeState, StartState
@@ -48,9 +48,9 @@ def commit(repository: Path, files: dict[str, str], *tags: str) -> None:
 
 @pytest.fixture
 def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(command, "RECORD_PATH", tmp_path / "record.json")
-    monkeypatch.setattr(command, "list_start_states", lambda: [StartState.parse(text) for text in STARTS])
-    monkeypatch.setattr(command, "list_probe_states", lambda: [ProbeState.parse(text) for text in PROBES])
+    monkeypatch.setattr(__main__, "RECORD_PATH", tmp_path / "record.json")
+    monkeypatch.setattr(__main__, "list_start_states", lambda: [StartState.parse(text) for text in STARTS])
+    monkeypatch.setattr(__main__, "list_probe_states", lambda: [ProbeState.parse(text) for text in PROBES])
     files = {"dist/images/start-db.sh": START_SCRIPT, "dist/images/ovn-healthcheck.sh": PROBE, LEADER_CHECKER: "old"}
     commit(tmp_path / "clone", files, "v1.14.0", "v1.17.6")
     return tmp_path / "clone"
@@ -59,8 +59,8 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @needs_sandbox
 @pytest.mark.real_ovsdb
 def test_command_records_real_outcomes_and_fails_if_model_disagrees(repository: Path) -> None:
-    assert command.main([str(repository), "--record"]) == 1
-    record = Record.read(command.RECORD_PATH)
+    assert __main__.main([str(repository), "--record"]) == 1
+    record = Record.read(__main__.RECORD_PATH)
     (observation,) = record.observations.values()
     assert list(record.scripts) == ["v1.14.0", "v1.17.6", "master"]
     assert {str(state): str(outcome) for state, outcome in observation.starts.items()} == STARTS
@@ -72,10 +72,10 @@ def test_command_records_real_outcomes_and_fails_if_model_disagrees(repository: 
 def test_command_fails_if_new_tag_has_unknown_leader_checker(
     repository: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(command, "list_disagreements", lambda observation, profile: [])
-    assert command.main([str(repository), "--record"]) == 0
+    monkeypatch.setattr(__main__, "list_disagreements", lambda observation, profile: [])
+    assert __main__.main([str(repository), "--record"]) == 0
     commit(repository, {LEADER_CHECKER: "new"}, "v1.17.99")
-    assert command.main([str(repository), "--record", "v1.17.99", "master"]) == 1
+    assert __main__.main([str(repository), "--record", "v1.17.99", "master"]) == 1
     (change,) = (line for line in capsys.readouterr().out.splitlines() if LEADER_CHECKER in line)
     assert change.startswith("v1.17.99 ")
 
@@ -85,14 +85,14 @@ def test_command_fails_if_new_tag_has_unknown_leader_checker(
 def test_command_records_nothing_if_script_cannot_run(repository: Path) -> None:
     commit(repository, {"dist/images/start-db.sh": "missing-program || exit 1"})
     with pytest.raises(RuntimeError, match="missing-program"):
-        command.main([str(repository), "--record", "master"])
-    assert not command.RECORD_PATH.exists()
+        __main__.main([str(repository), "--record", "master"])
+    assert not __main__.RECORD_PATH.exists()
 
 
 def test_command_rejects_directory_without_tags_and_unknown_revision(repository: Path, tmp_path: Path) -> None:
     for arguments in ([str(tmp_path / "missing")], [str(repository), "v1.13.0"]):
         with pytest.raises(SystemExit, match="2"):
-            command.main(arguments)
+            __main__.main(arguments)
 
 
 def test_newest_releases_include_new_patches_and_branches(repository: Path) -> None:
