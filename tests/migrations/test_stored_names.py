@@ -17,7 +17,7 @@ from harness.rehearsal.search.single_faults import pseudorandom_order
 STEPS = """\
 AwaitBootstrap database node address
 AwaitClients workload
-AwaitInOrder down
+AwaitInOrder down needs_several_addresses
 AwaitLeader database node address
 AwaitNotReady node
 AwaitPodOn node

@@ -17,6 +17,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Runner
+from tests.support.step_lookup import with_fault
 from tests.support.views import healthy, names_of
 
 A, B = names_of(2)
@@ -93,6 +94,14 @@ def test_rehearsal_fails_if_standalone_server_becomes_ready(has_old_order, monke
     result = single_run.run(Case(request, ClusterSpec(members=1, spares=1, versions=V1_17_6)))
     assert {violation.invariant for violation in result.violations} == ({"S15"} if has_old_order else set())
     assert result.verdict is (Verdict.UNSAFE if has_old_order else Verdict.DONE)
+
+
+@pytest.mark.parametrize("step", ["set OVN_DB_IPS of kube-ovn-controller", "roll pod 1"])
+def test_reverted_node_ips_starts_no_standalone_server(step, standalone_starts):
+    request = PlanRequest("guarded", "add", B, accept_stall=True)
+    case = Case(request, ClusterSpec(members=1, spares=1, versions=V1_17_6))
+    assert single_run.run(with_fault(case, f"{step}:before:reset")).verdict is Verdict.DONE
+    assert standalone_starts == []
 
 
 LAST_STEPS = {"add": 18, "replace": 29, "remove": 18}

@@ -365,10 +365,14 @@ class AwaitInOrder(Step):
     """Wait until both databases are healthy: each has one leader, and all of its servers are caught-up voters.
 
     ``down`` lists the addresses whose health is ignored, such as that of a dead node that is being replaced.
+
+    With ``needs_several_addresses``, no pod's NODE_IPS may have a single address, as after another tool has reverted
+    it. A copy of such a pod would run standalone databases on a new node.
     """
 
     down: tuple[str, ...] = ()
-    stored_as = ("AwaitInOrder", "down")
+    needs_several_addresses: bool = optional_field(default=False)
+    stored_as = ("AwaitInOrder", "down", "needs_several_addresses")
     deadline: ClassVar[float] = 120.0
     read_only: ClassVar[bool] = True
     heading = "check nb and sb on every member"
@@ -378,6 +382,8 @@ class AwaitInOrder(Step):
     @override
     def done_when(self, view: ClusterView) -> str:
         condition = "each database has one leader, and all followers are caught up"
+        if self.needs_several_addresses:
+            condition += ", and the NODE_IPS of every pod has more than one address"
         names = [node.name if (node := view.node_at(address)) else address for address in self.down]
         return f"{condition} (except {', '.join(names)})" if names else condition
 
@@ -395,6 +401,10 @@ class AwaitInOrder(Step):
     @override
     def pending(self, view: ClusterView) -> HealthProblem | str | None:
         """Return the first health problem of nb or sb, or None if both are healthy."""
+        if self.needs_several_addresses:
+            for pod in view.pods_of(CENTRAL):
+                if pod.active and len(nb_leader.node_ips_of(pod)) == 1:
+                    return f"pod {pod.name} has only one address in NODE_IPS: it was changed outside this run"
         problems = health.all_problems(view, ignore=self.down, ghosts=self.down)
         return problems[0] if problems else self._describe_download(view)
 

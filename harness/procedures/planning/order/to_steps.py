@@ -255,7 +255,9 @@ class StepBuilder:
         """Yield a health check if a new pod joins without a rollout. A join raises the quorum before it adds a vote."""
         members = members_of_either(state)
         if self._change.lists_first and members_of_either(next_state) != members:
-            yield steps.AwaitInOrder(self._to_hosts(without(members, self._change.find_live(state))))
+            down = self._to_hosts(without(members, self._change.find_live(state)))
+            can_run_standalone = self._change.is_standalone_with_one_address and size(members) == 1
+            yield steps.AwaitInOrder(down, needs_several_addresses=can_run_standalone)
 
     def _build_placement_waits(self, state: ModelState, next_state: ModelState) -> Iterator[Step]:
         """Yield a step that waits for each pod that a new label or replica creates.
