@@ -529,7 +529,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "northd-probe-too-short": lambda: with_size(40, northd_probe_ms=1000),
     "memory-limit-too-low": lambda: with_size(40, memory_limit_mib=500),
     "liveness-probe-too-short": lambda: with_liveness_probe(failure_threshold=3),
-    "election-timer-too-short": lambda: with_size(200),
+    "election-timer-too-short": lambda: with_size(400),
     "election-timer-overridden": lambda: (
         healthy(3).put_workload("ovn-central", saved={"election-timer-sb": 2000}).view(),
         {},
