@@ -30,6 +30,7 @@ from harness.procedures.steps.command_lines import CONDITION_PREFIX
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.manual import wait_for_pod_deletion
 from harness.procedures.steps.projection import REPLACEMENT_SECONDS, projected_time, with_central_pods
+from harness.procedures.steps.waits import poll_for
 from harness.util.quoting import clean, word
 
 RECOVERY_TIMEOUT = 60.0
@@ -332,7 +333,13 @@ class RestartPod(Step):
     @override
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         transfer_leadership_away(executor, self.node)
-        view = executor.view()
+        # The kubelet may have restarted a crashing container by now. The other members then disagree about their
+        # configuration for a moment, while that container's servers join.
+        with poll_for(executor, RECOVERY_TIMEOUT, "the other members to be healthy") as polls:
+            for _ in polls:
+                view = executor.view()
+                if self.satisfied(view) or self.blocked(view) is None:
+                    break
         pod = view.central_pod(self.node)
         if self.satisfied(view) or pod is None or pod.terminating:
             return Reply(0, "the pod has already restarted")
