@@ -27,6 +27,9 @@ from harness.errors import BadInput
 SIGKILL_EXIT_CODE = 137
 """The exit code of a container that was killed by SIGKILL."""
 
+SIGTERM_EXIT_CODE = 143
+"""The exit code of a start script that was stopped by SIGTERM, if its release reports that."""
+
 GO_FATAL_EXIT_CODE = 255
 """The exit code of the leader checker after a fatal error."""
 
@@ -166,8 +169,8 @@ class BaseContainer[M: BaseMachine](ABC):
         self._on_exit(code)
 
     def stop(self) -> None:
-        """Simulate a graceful stop of PID 1, which exits with code 0."""
-        self.crash(0)
+        """Simulate a graceful stop of PID 1."""
+        self.crash(SIGTERM_EXIT_CODE if self._profile.keeps_exit_code else 0)
 
     @abstractmethod
     def stop_northd(self) -> None:
