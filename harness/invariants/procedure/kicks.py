@@ -103,7 +103,7 @@ class KickPrecondition(Invariant):
         if leader.pending_additions or len(leader.removing) != 1 or any(entry.phase for entry in leader.servers):
             return False
         (removed,) = leader.removing
-        has_successor = any(entry.address == removed.address for entry in leader.servers)
+        has_successor = any(entry.address == removed.address and entry.sid4 != removed.sid4 for entry in leader.servers)
         return has_successor and (removed.sid4, removed.address) not in self._kicked_by_actors
 
 

@@ -105,7 +105,8 @@ def check_change(
         for check in plan_checks.check_restart_quorum(view, members, accept_stall=accept_stall):
             yield _adapt_restart_advice(view, change, check)
     first_new_value = next((value for value in new_values if value != view.node_ips), final_value)
-    if _is_set_after_join(plan_steps, first_new_value):
+    is_new_node_alone = change.new is not None and first_new_value == (change.new.address,)
+    if is_new_node_alone and _is_set_after_join(plan_steps, first_new_value):
         first_new_value = view.node_ips  # The new node has the data by the time that it becomes the first address.
     yield from plan_checks.check_first_address(view, first_new_value)
     only_clients_remain = best.change.is_done(best.change.initial_state)
