@@ -156,6 +156,7 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     "seconds": ArgumentForm("a number of at least 0 (an integer for `SetMinReadySeconds`)", _parse_seconds),
     **dict.fromkeys(("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), _FLAG),
     **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down", "all_containers"), _FLAG),
+    "needs_several_addresses": _FLAG,
 }
 """The form of every field of a step, by field name."""
 ADDRESS_FIELDS = frozenset(
