@@ -60,6 +60,8 @@ class RunContext:
     """
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
+    forgetful_hosts: set[str] = field(default_factory=set, kw_only=True)
+    """The addresses of the nodes in :attr:`forgetful`."""
     put_back: dict[str, float] = field(default_factory=dict)
     """The time of the last STALE_DISK fault on each node, which restores an old copy of the node's files."""
     taken_out: set[str] = field(default_factory=set)

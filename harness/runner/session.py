@@ -13,8 +13,9 @@ from functools import partial
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
+from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.rejected_files import rejects_zero_tail
 from harness.cluster.runs.lab_state import with_lab_reports
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import MUTATING_METHODS, Capability, LabExecutor, Reply
@@ -146,12 +147,16 @@ class Observer:
         for at, fault, had_effect in before:  # An earlier fault can still take a server down during the run.
             if had_effect:
                 monitor.context.fault_history.record(at, fault, self._find_addresses(fault.nodes))
-        monitor.context.forgetful.update(
-            node
-            for _, fault, _ in before
-            if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data
-            for node in fault.nodes
-        )
+        for _, fault, _ in before:
+            self._record_data_loss(fault)
+
+    def _record_data_loss(self, fault: Fault) -> None:
+        """Mark the nodes of fault if it can cost them data that they have acknowledged."""
+        # A file that ends in zeros has all its data, but the start script of some releases discards it.
+        is_discarded = fault.kind is FaultKind.ZERO_TAIL and rejects_zero_tail(self.lab.versions.kube_ovn)
+        if is_discarded or FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
+            self.monitor.context.forgetful.update(fault.nodes)
+            self.monitor.context.forgetful_hosts.update(self._find_addresses(fault.nodes))
 
     def send_quorum_to(self, recorder: RunRecorder) -> None:
         """Also forward the changes of quorum to ``recorder``, if the backend reports them."""
@@ -185,8 +190,7 @@ class Observer:
             if changed:
                 world.disturbed, world.first_fault_at = at, min(at, world.first_fault_at)
                 world.fault_history.record(at, fault, self._find_addresses(fault.nodes))
-                if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
-                    world.forgetful.update(fault.nodes)
+                self._record_data_loss(fault)
                 if fault.kind is FaultKind.STALE_DISK:
                     world.put_back.update(dict.fromkeys(fault.nodes, at))
         if self._reads_files:
