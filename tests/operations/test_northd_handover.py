@@ -235,7 +235,7 @@ def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, 
 
 
 def test_gate_pairs_each_release_with_its_own_ovs():
-    branches = {"v1.13": "3.3", "v1.15": "3.5", "v1.16": "3.5", "master": "newest"}
+    branches = {"v1.13": "3.3", "v1.15": "3.5", "v1.16": "3.5", "v1.17": "3.7"}
     for versions in VERSION_PROFILES:
         assert versions.ovs.startswith(branches[versions.kube_ovn.rsplit(".", 1)[0]])
 

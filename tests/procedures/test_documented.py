@@ -33,7 +33,7 @@ DOCUMENTED_PROCEDURES = [
 def test_commands_match_documentation_exactly(
     transcript: str, make: Callable[[], Cluster], procedure: Callable[[ClusterView, str], Plan]
 ) -> None:
-    view = make().view()
+    view = make().kube_ovn("v1.16.24").view()  # The plugin of v1.17 no longer has the documented syntax.
     assert list_commands(procedure(view, NODE2), view) == commands(transcript)
 
 

@@ -17,6 +17,7 @@ from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.conditions.non_members import is_possible_second_cluster
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, forecast_steps
+from harness.procedures.planning.change import find_joined_addresses
 from harness.procedures.planning.validation import (
     FILES_KEPT,
     applies_to_other_steps,
@@ -32,7 +33,6 @@ from harness.procedures.steps import (
     Remove,
     RemoveDirectory,
     RemoveFile,
-    RollNextPod,
     RunCommand,
     SetEnv,
 )
@@ -79,7 +79,7 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
     kicks_first = bool(kicks) and (not updates or kicks[0] < min(updates))
     step_checks = [*check_reserved_label(view, plan)]
     for index, addresses in updates.items():
-        joined = {step.newcomer for step in plan.steps[:index] if isinstance(step, RollNextPod)}
+        joined = find_joined_addresses(plan.steps[:index])
         if addresses != view.node_ips and joined.isdisjoint(addresses[:1]):
             step_checks += plan_checks.check_first_address(view, addresses)
     step_checks += plan_checks.check_version(view, kicks_first)

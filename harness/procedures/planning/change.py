@@ -121,15 +121,16 @@ def check_change(
 
 def _is_set_after_join(plan_steps: Sequence[Step], node_ips: tuple[str, ...]) -> bool:
     """Return whether the plan waits for the first node in ``node_ips`` to join before it sets that value."""
-    joined: set[str] = set()
-    for step in plan_steps:
-        if isinstance(step, AwaitVoter):
-            joined.add(step.address)
-        elif isinstance(step, RollNextPod) and step.newcomer:
-            joined.add(step.newcomer)
-        elif isinstance(step, SetEnv) and step.workload == CENTRAL and step.addresses == node_ips:
-            return not joined.isdisjoint(node_ips[:1])
+    for index, step in enumerate(plan_steps):
+        if isinstance(step, SetEnv) and step.workload == CENTRAL and step.addresses == node_ips:
+            return not find_joined_addresses(plan_steps[:index]).isdisjoint(node_ips[:1])
     return False
+
+
+def find_joined_addresses(plan_steps: Sequence[Step]) -> set[str]:
+    """Return the addresses that are voters after ``plan_steps``, because one of those steps waits for that."""
+    awaited = {step.address for step in plan_steps if isinstance(step, AwaitVoter)}
+    return awaited | {step.newcomer for step in plan_steps if isinstance(step, RollNextPod) and step.newcomer}
 
 
 def _check_single_address(view: ClusterView, change: Change, best: ChosenOrder) -> Iterator[Check]:

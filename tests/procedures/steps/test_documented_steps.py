@@ -58,7 +58,8 @@ AFTER = ("172.18.0.3", "172.18.0.4")
     ],
 )
 def test_step_renders_documented_command(step: Step, line: str) -> None:
-    assert step.commands(page_cluster().view()) == (line,)
+    # The plugin of v1.17 no longer has the documented syntax.
+    assert step.commands(page_cluster().kube_ovn("v1.16.24").view()) == (line,)
 
 
 @pytest.mark.parametrize(

@@ -52,6 +52,7 @@ VALID_VALUES: dict[str, tuple[object, object]] = {
     "arguments": (("echo",), ("echo", "other")),
     "timeout": (60, 30),
     **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down", "all_containers"), (False, True)),
+    "needs_several_addresses": (False, True),
     **dict.fromkeys(
         ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), (False, True)
     ),
