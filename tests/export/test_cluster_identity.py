@@ -191,7 +191,7 @@ def test_recovery_resumes_only_on_its_cluster_after_raft_ids_have_changed(known:
             return re.findall(r"run: (sh plan\.sh [^\r]*)", terminal.screen)[-1].split()
 
         assert terminal.run(["sh", "plan.sh"], go=3) == 130
-        assert lab.view().pods_of("ovn-central") == (), "the first stop should find no server running"
+        assert not any(lab.machines.servers(db) for db in DATABASES), "the first stop should find no server running"
         terminal.interrupt_after = "sb-cluster-state-reset"
         assert terminal.run(resume_command()) == 130
         assert not old_ids & {lab.view().cluster_id(database) for database in DATABASES}

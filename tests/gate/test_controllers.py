@@ -8,6 +8,7 @@ import shlex
 import signal
 import sys
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -283,7 +284,9 @@ def test_failure_is_attributed_to_harmful_request_among_harmless_ones(
 ) -> None:
     """The controller sends harmless requests both before and after the faulty one."""
     monkeypatch.setattr(single_run, "SETTLE_SECONDS", 400.0)
-    spec, event = ClusterSpec(members=members, versions=V1_17_6), SHORT_EVENTS["gone"]
+    # The index of the harmful request depends on the order in which this Kubernetes release deletes pods.
+    spec = ClusterSpec(members=members, versions=replace(V1_17_6, kubernetes=(1, 20)))
+    event = SHORT_EVENTS["gone"]
     controller = Controller(f"{sys.executable} wrong.py {mistake}", CONTROLLERS_DIR)
     faults = campaign.CampaignSettings(spec, None, fault, None, 1, (), CONTROLLERS_DIR).select_faults(())
     results = EventResults(

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_16_2, V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import run_gate
@@ -93,7 +93,8 @@ def test_script_failure_is_exempt_only_if_fault_causes_it_without_script() -> No
     data = b"#!/bin/bash\nkubectl -n kube-system scale deployment ovn-central --replicas=0\n"
     stop_all, read_only = (Script(Path("a.sh"), data=text) for text in (data, b"#!/bin/bash\nkubectl get nodes\n"))
     for script, fault, is_exempt in ((stop_all, "crash", False), (read_only, "wipe", True)):
-        case = build_script_case(f"0:before:{fault}@{SECOND}")
+        # A wiped disk is a failure only if the leader checker does not kick the stale member.
+        case = replace(build_script_case(f"0:before:{fault}@{SECOND}"), spec=replace(THREE_MEMBERS, versions=V1_16_2))
         run = script.run(case).summary(case)
         assert run.has_failed
         assert bool(ScriptExemptions(never)("faults", run)) is is_exempt

@@ -254,8 +254,12 @@ def wipe(lab: SimulatedExecutor, node: str) -> None:
 def test_suggested_commands_fix_second_cluster_bootstrapped_during_run(
     command: tuple[str, str], step: str, cut_off: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The first node leads nb when it loses its disk, so its start script finds no leader to join."""
-    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1, versions=RECENT))) as lab:
+    """The first node leads nb when it loses its disk, so its start script finds no leader to join.
+
+    The release keeps both clusters running. Since v1.14.21, the leader checker restarts their leaders.
+    """
+    versions = replace(RECENT, kube_ovn="v1.14.20")
+    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1, versions=versions))) as lab:
         operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
         if command[0] == "repair":
             wipe(lab, command[1])

@@ -274,13 +274,13 @@ def test_resume_accepts_reconcile_option_that_refusal_suggests(operators: Operat
 
 @pytest.mark.parametrize("command", ["resume", "abort"])
 def test_resume_or_abort_reports_unhealthy_cluster_even_if_no_steps_remain(operators: Operators, command: str) -> None:
-    """A repair is interrupted after its member has rejoined. Then another member loses its disk."""
+    """A repair is interrupted after its member has rejoined. Then another member's file is damaged."""
     lab = operators.lab
     for kind in (FaultKind.WIPE, FaultKind.CRASH):
         lab.inject(Fault(kind, (OLD,)))
     lab.sleep(120.0)
     operators.killed_at("to become a voter", "apply", "repair", OLD, "--yes")
-    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+    for kind in (FaultKind.NB_DAMAGED, FaultKind.CRASH):
         lab.inject(Fault(kind, (THIRD,)))
     lab.sleep(120.0)
     result = operators.type(command, "--yes")

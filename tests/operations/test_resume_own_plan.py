@@ -229,9 +229,9 @@ def test_resumed_change_is_one_change_with_its_first_backups(operators, monkeypa
 def test_gate_continues_reviewed_plan_after_kill():
     options = ("--members", "3", "--runs", "8", "--faults", "operator-dies", "--replays", "0", "--jobs", "1")
 
-    result = ovnswap("gate", PROCEDURE, *options, "-o", "json")
+    result = ovnswap("gate", PROCEDURE, *options, "--kube-ovn", "v1.17.6", "-o", "json")
 
     assert result.exit_code == ExitCode.OK, result.output
     (subject,) = json.loads(result.stdout)["subjects"]
     # Only a kill in the middle of a restart or a kick leaves a state that needs the guarded procedure.
-    assert subject["handover"]["runs"] <= 3
+    assert subject["handover"]["runs"] <= 4

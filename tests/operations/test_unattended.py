@@ -53,7 +53,8 @@ def records(operators: Operators) -> tuple[RunRecord, ...]:
 
 def cluster_state(operators: Operators) -> object:
     view = operators.lab.view()
-    return [(w.name, w.env, w.replicas, w.paused) for w in view.workloads], view.labelled(), [p.name for p in view.pods]
+    pods = [pod.name for pod in view.pods if not pod.terminating]  # A deleted pod can disappear at any time.
+    return [(w.name, w.env, w.replicas, w.paused) for w in view.workloads], view.labelled(), pods
 
 
 def assert_replaced(operators: Operators) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1, V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
@@ -272,8 +272,8 @@ def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[
 
 
 def test_probe_interval_grows_with_northd_loop_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """ovn-northd reports a loop time of 12 seconds in one of the pods."""
-    lab = executors.create("sim", ClusterSpec(members=3, versions=V1_17_6))
+    """ovn-northd reports a loop time of 12 seconds in one of the pods. This release recomputes after each write."""
+    lab = executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))
     pods = [pod.name for pod in lab.view().pods_of("ovn-central")]
     waits = []
 

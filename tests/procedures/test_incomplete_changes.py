@@ -241,7 +241,8 @@ def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
     request = PlanRequest("guarded", "replace", f"{first}3", f"{first}4", fewest_restarts=True)
     run = single_run.run(
         with_fault(
-            Case(request, ClusterSpec(spares=1, versions=V1_17_6), pace=15),
+            # Without deletion costs, this is the step after which the plan restarts the first member.
+            Case(request, ClusterSpec(spares=1, versions=replace(V1_17_6, kubernetes=(1, 20))), pace=15),
             f"ovn-central to 3:during:wipe@{first}",
         )
     )

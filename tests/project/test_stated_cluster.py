@@ -345,7 +345,11 @@ def run_pytest(*arguments: str) -> subprocess.CompletedProcess[str]:
             ["v1.14.41 31 4 rack", "v1.16.2 31 2 kube", "v1.14.41 31 1 kube"],
             "using ovnswap.toml: a copy",
         ),
-        ("", ["v1.16.2 36 3 kube", "v1.16.2 36 2 kube", "v1.16.2 36 1 kube"], "using ovnswap.toml: no Kube-OVN"),
+        (
+            "",
+            [f"{TODAY.kube_ovn} 36 3 kube", "v1.16.2 36 2 kube", f"{TODAY.kube_ovn} 36 1 kube"],
+            "using ovnswap.toml: no Kube-OVN",
+        ),
     ],
     ids=["stated", "file", "nothing"],
 )
@@ -354,7 +358,7 @@ def test_scenario_uses_stated_cluster(project, config: str, labs: list[str], lin
     Path("test_labs.py").write_text(SCENARIO)
     result = run_pytest("test_labs.py")
     assert result.returncode == 0, result.stdout
-    assert re.findall(r"(?m)^lab (.*)", result.stdout) == [*labs, "v1.16.2 36 1 kube"]
+    assert re.findall(r"(?m)^lab (.*)", result.stdout) == [*labs, f"{TODAY.kube_ovn} 36 1 kube"]
     assert line in result.stdout
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_16_2, V1_17_6
 from harness.cluster.problems import LOST_ROWS, NO_WRITES_PERIOD
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.base import Violation, ViolationKind
@@ -64,8 +64,12 @@ class FakeControlRunner:
 
 @pytest.mark.slow
 def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
-    """This uses real control runs. A wiped member also rejoins with a new ID in an idle cluster."""
-    run = single_run.run(step_lookup.with_fault(REPLACE, f"confirm addresses:after:wipe@{SECOND}"))
+    """This uses real control runs. A wiped member also rejoins with a new ID in an idle cluster.
+
+    The leader checker of this release does not kick the stale member.
+    """
+    case = replace(REPLACE, spec=replace(REPLACE.spec, versions=V1_16_2))
+    run = single_run.run(step_lookup.with_fault(case, f"confirm addresses:after:wipe@{SECOND}"))
     assert run.verdict is Verdict.STUCK
     result = Controls().attribute_failure(run)
     assert result.verdict is Verdict.LAID

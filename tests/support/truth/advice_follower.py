@@ -390,6 +390,8 @@ class AdviceFollower:
                 return False
         if NO_COPY_ADVICE.search(option):
             raise Stuck("no-copy", option)
+        if "rerun its command to resume it" in option:  # Pasted output has no run records, but the operator knows.
+            return self.run_ovnswap(["ovnswap", "resume"], depth)
         if "if a former member still has database files" in option:
             option = option.replace("--copy NODE", f"--copy {self.find_former_member()}")
         if match := OVNSWAP_COMMAND.search(option):
