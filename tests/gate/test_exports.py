@@ -83,8 +83,11 @@ def test_rehearse_injects_no_faults_if_script_fails_without_them(tmp_path: Path,
 
 
 def test_file_check_stops_only_script_that_contains_it(tmp_path: Path) -> None:
-    """The follower has caught up by the time that it restarts, so only a check of its files finds the gap."""
-    fault = ("--at", f"2:before:disk-full@{FOLLOWER}", "--pace", "60", "--ovs", "3.5.4")
+    """The follower has caught up by the time that it restarts, so only a check of its files finds the gap.
+
+    The probes of this release do not check the files.
+    """
+    fault = ("--at", f"2:before:disk-full@{FOLLOWER}", "--pace", "60", "--kube-ovn", "v1.16.2")
     old = rehearse_once(str(RELEASED_DIR / "ea76eb52" / "plan.sh"), *fault)
     new = rehearse_once(export(tmp_path / "plan.sh"), *fault)
     assert (old["runs"][0], new["runs"][0]) == ("done", "stopped")

@@ -5,6 +5,7 @@ votes. See :meth:`harness.rehearsal.single_run.RehearsalRun._end_faults_and_sett
 """
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -25,7 +26,8 @@ from harness.rehearsal.verdict import CONVERGENCE_TIMEOUT
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 CASE = Case(
     PlanRequest("guarded", "remove", OLD_NODE),
-    ClusterSpec(members=3, versions=V1_17_6),
+    # With the timing of this Kubernetes release, every server has all rows when the leaders start to resign.
+    ClusterSpec(members=3, versions=replace(V1_17_6, kubernetes=(1, 20))),
     (PlannedFault.parse(f"2:before:crash@{FIRST}"),),
 )
 TIMERS_RANDOMIZED = "no leader was elected, so timers and delays are now randomized"

@@ -9,7 +9,7 @@ from threading import Event
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database, Report
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
@@ -95,8 +95,11 @@ def test_faults_before_and_after_kick_are_not_merged() -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_batch")
 def test_partitions_before_and_after_kick_of_stale_member_keep_their_own_stalls() -> None:
-    """The kick makes the leader connect to that address again, which succeeds only before the partition."""
-    spec = ClusterSpec(spares=1, begin=(("wipe", THIRD),), versions=V1_17_6)
+    """The kick makes the leader connect to that address again, which succeeds only before the partition.
+
+    The leader checker of this release leaves the stale member to the repair.
+    """
+    spec = ClusterSpec(spares=1, begin=(("wipe", THIRD),), versions=V1_13_OVS_3_1)
     repair = Case(PlanRequest("guarded", "repair", THIRD), spec)
     before, during = worker_pool.run(list_cases(["3:before", "3:during"], f"partition@{THIRD}", repair))
     assert max(during.stalls) > max(before.stalls) + 10

@@ -23,7 +23,8 @@ from tests.support.messages import build_reasons, labeled, mentions, numbers_in
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
 FIRST, SECOND, THIRD = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3"))
-REMOVE = ("rehearse", "remove", THIRD)
+REMOVE = ("rehearse", "remove", THIRD, "--kube-ovn", "v1.16.2")
+"""A removal on a release where a wiped disk fails the run, because no leader checker kicks the stale member."""
 ONE_CRASH = (*REMOVE, "--faults", "crash", "--runs", "1", "--jobs", "1")
 LOST_ENTRY = "S5: 9 s: nb server 08f5 is the leader of term 4 but lacks a committed entry"
 
@@ -75,7 +76,9 @@ def test_at_option_attributes_failure_to_fault_like_full_rehearsal() -> None:
 def test_shrinking_does_not_turn_failure_into_exempt_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """Only the fault at step 21 counts here, so the report must not move it to step 20, where it fails too."""
     case = Case(
-        PlanRequest("guarded", "remove", THIRD), planned_faults=(PlannedFault.parse(f"21:before:wipe@{SECOND}"),)
+        PlanRequest("guarded", "remove", THIRD),
+        ClusterSpec(versions=V1_16_2),
+        (PlannedFault.parse(f"21:before:wipe@{SECOND}"),),
     )
     monkeypatch.setattr(worker_pool, "run", lambda *_: iter([single_run.run(case)]))
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
