@@ -19,7 +19,7 @@ from harness.errors import BadInput, Interrupted, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.safe_points import find_list_hazard
-from harness.procedures.steps import FoundCluster
+from harness.procedures.steps import FoundCluster, SetOldAside, Step
 from harness.runner import Progress
 from harness.runner.runner import is_change
 from harness.runner.write_probe import probe_failure
@@ -115,6 +115,7 @@ class RunControl:
         self.number = 1
         """The number of the current step."""
         self._fingerprint = ClusterFingerprint({}, {})
+        self._first_view: ClusterView | None = None
         self.view: ClusterView | None = None
         """The latest view of the cluster."""
         self.writes = ""
@@ -235,13 +236,24 @@ class RunControl:
         clusters = {**ClusterFingerprint.from_view(view).clusters, **self._fingerprint.clusters}
         self._fingerprint = replace(self._fingerprint, clusters=clusters)
 
+    def _forget_replaced_cluster(self, step: Step, first_view: ClusterView) -> None:
+        """Stop expecting a database's cluster ID if ``step`` of an offline restore has replaced that cluster."""
+        if not isinstance(step, FoundCluster | SetOldAside):
+            return
+        clusters = dict(self._fingerprint.clusters)
+        if isinstance(step, SetOldAside):
+            # A resumed restore may have seen only the old cluster, because the leader checker stops one of two leaders.
+            report = first_view.report(step.database, step.node)
+            if report is None or report.status is None or report.status.cluster_id != clusters.get(step.database.value):
+                return
+        clusters.pop(step.database.value, None)
+        self._fingerprint = replace(self._fingerprint, clusters=clusters)
+
     def before(self, number: int, view: ClusterView) -> str:
         """Return the reason to stop before step ``number``, or "". See :class:`harness.runner.runner.StopControl`."""
-        if number > 1 and isinstance(previous := self.plan.steps[number - 2], FoundCluster):  # An offline restore.
-            clusters = {
-                name: known for name, known in self._fingerprint.clusters.items() if name != previous.database.value
-            }
-            self._fingerprint = replace(self._fingerprint, clusters=clusters)
+        self._first_view = self._first_view or view
+        if number > 1:
+            self._forget_replaced_cluster(self.plan.steps[number - 2], self._first_view)
         self._check_cluster_ids(view)
         if not self._safe_points:
             after = (min(row.after.values()) >= 0 for row in self.plan.forecast(view))
