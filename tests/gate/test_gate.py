@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_13_OVS_3_1, V1_16_2, V1_17_6
 from harness.cluster import DATABASES, Versions
 from harness.errors import BadInput
 from harness.gate.cluster_matrix import (
@@ -133,12 +133,12 @@ def test_gate_is_inconclusive_without_effective_runs(passed: GateResult) -> None
 
 def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> None:
     (subject,) = subjects_from_file(exported(), "plan.md")
-    variants = subject.select_clusters((V1_13_OVS_3_1,))
+    variants = subject.select_clusters((V1_17_6,))
     assert {variant.members for variant in variants} == {3}
     requests = {subject.case(variant).request for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
     assert all(entry.given is None for entry in requests), "the procedure must be replanned after an interruption"
-    assert run_gate(subject, replace(SINGLE_RUN, profiles=(V1_13_OVS_3_1,))).verdict == PASSED
+    assert run_gate(subject, replace(SINGLE_RUN, profiles=(V1_17_6,))).verdict == PASSED
 
 
 def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() -> None:
@@ -329,9 +329,9 @@ def test_requested_version_replaces_default_profiles() -> None:
 
 
 def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> None:
-    """A wiped member always leaves a stale server ID behind, with or without a procedure. A crashed member does not."""
+    """On this release, a wiped member leaves a stale server ID behind even without a procedure. A crash does not."""
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    variant = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
+    variant = cluster_variants("remove", (3,), (V1_16_2,))[0]
     stale_member = "nb has 2 servers configured at 172.18.0.4, and all but one are stale members"
     for fault, is_exempt in (("wipe", True), ("crash", False)):
         case = replace(

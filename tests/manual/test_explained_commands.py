@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli.commands.explain import list_entries
-from harness.cluster import DATABASES, health
+from harness.cluster import DATABASES, Database, health
 from harness.cluster.addresses import join_list
 from harness.cluster.faults import Fault, FaultKind
 from tests.support.paths import ROOT
@@ -29,6 +29,8 @@ COMPACTION = (
     "kubectl exec -n kube-system POD -c ovn-central -- "
     "ovn-appctl -t /var/run/ovn/ovnsb_db.ctl ovsdb-server/compact OVN_Southbound"
 )
+NB_LEADER = "kubectl exec -n kube-system <LEADER-POD> -- ovn-appctl -t /var/run/ovn/ovnnb_db.ctl"
+HEALTH_CHECK = f"{NB_LEADER} cluster/status OVN_Northbound | grep -cE 'last msg [0-9]{{1,4}} ms' | grep -qx 2 || exit 1"
 EXECUTED = {
     ("FILES-INTACT", COMPACTION): "test_compaction_rewrites_deleted_file",
     ("REMAINING-FILES", COMPACTION): "test_compaction_rewrites_deleted_file",
@@ -38,8 +40,8 @@ EXECUTED = {
     ("DRIFT", "kubectl set env ds/ovs-ovn -n kube-system -c openvswitch OVN_DB_IPS=LIST"): (
         "test_set_env_updates_every_ovs_pod"
     ),
-    ("NO-KICK", "kubectl ko nb kick <ID>"): "test_kicks_remove_dead_member",
-    ("NO-KICK", "kubectl ko sb kick <ID>"): "test_kicks_remove_dead_member",
+    ("NO-KICK", f"{NB_LEADER} cluster/kick OVN_Northbound <ID>"): "test_kicks_remove_dead_member",
+    ("KICK-HEALTH", HEALTH_CHECK): "test_health_check_fails_only_if_member_is_down",
     ("stale-client", "ovn-appctl -t ovn-controller sb-cluster-state-reset"): "test_reset_is_accepted_in_ovs_pod",
     ("write-stalls", "ovn-nbctl remove NB_Global . external_ids ovnswap -- remove NB_Global . options ovnswap"): (
         "test_explained_command_removes_only_keys_of_write_probe"
@@ -106,6 +108,23 @@ def test_set_env_updates_every_ovs_pod(environment: CliEnvironment) -> None:
     assert select_checks(environment, "DRIFT", "status") == []
 
 
+def read_for_leader(lab, name: str, database: Database) -> str:
+    """Return the explained command for nb, adapted to the leader of ``database`` as the text advises."""
+    view = lab.view()
+    command = read_explained_command(name, "kubectl exec").replace("ovnnb_db", f"ovn{database}_db")
+    pod = view.central_pod(view.leader(database)[0])
+    return command.replace(Database.NB.schema, database.schema).replace("<LEADER-POD>", pod.name)
+
+
+@pytest.mark.parametrize("database", DATABASES)
+def test_health_check_fails_only_if_member_is_down(environment: CliEnvironment, database: Database) -> None:
+    lab = environment.lab
+    assert run_command(lab, read_for_leader(lab, "KICK-HEALTH", database)).code == 0
+    lab.inject(Fault(FaultKind.NODE_DOWN, (C,)))
+    lab.sleep(60.0)
+    assert run_command(lab, read_for_leader(lab, "KICK-HEALTH", database)).code == 1
+
+
 def test_kicks_remove_dead_member(environment: CliEnvironment) -> None:
     lab, address = environment.lab, environment.lab.spec.address(C)
     lab.inject(Fault(FaultKind.NODE_DOWN, (C,)))
@@ -113,9 +132,7 @@ def test_kicks_remove_dead_member(environment: CliEnvironment) -> None:
     with assert_no_harm(lab):
         for database in DATABASES:
             (entry,) = (entry for entry in health.members(lab.view(), database) if address in entry.address)
-            run_printed(
-                lab, read_explained_command("NO-KICK", f"kubectl ko {database} kick").replace("<ID>", entry.sid4)
-            )
+            run_printed(lab, read_for_leader(lab, "NO-KICK", database).replace("<ID>", entry.sid4))
     assert [len(health.member_hosts(lab.view(), database)) for database in DATABASES] == [2, 2]
     assert address not in health.all_member_hosts(lab.view())
 

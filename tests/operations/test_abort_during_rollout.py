@@ -120,7 +120,8 @@ def test_rollback_continues_after_repair_of_rejoined_node(lab, tmp_path, monkeyp
     for kind in (FaultKind.WIPE, FaultKind.CRASH):
         lab.inject(Fault(kind, (C,)))
     lab.sleep(120)
-    assert "ovnswap: failed: " in operators.type("apply", "repair", C, *flags).output
+    repaired = operators.type("apply", "repair", C, *flags)
+    assert repaired.exit_code == 0, repaired.output
     undone = operators.type("abort", "--rollback", *flags)
     assert undone.exit_code == 0, undone.output
     assert members(lab) == {A, B, C}

@@ -31,7 +31,8 @@ def test_check_reports_go_and_changes_nothing(operators: Operators) -> None:
         "not rehearsed",
         " ".join(ticket.split()),
     )
-    assert re.findall(r"(?m)^ok   (\S+)", checks) == ["PERMISSIONS", "LOCK", "EXEC", "HELPER-POD", "PLAN"]
+    passed = re.findall(r"(?m)^ok   (\S+)", checks)
+    assert passed == ["PERMISSIONS", "LOCK", "EXEC", "HELPER-POD", "HELPER-POD", "PLAN"], "two nodes need a helper pod"
     assert "about " in checks
     assert operators.lab.view().workloads == before.workloads
 

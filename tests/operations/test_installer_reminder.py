@@ -76,7 +76,7 @@ def test_helm_command_has_context_only_if_cluster_is_named(operators: Operators,
     outputs = operators.type(command, *REPLACE), ovnswap(command, *REPLACE, str(tmp_path / "cluster.txt"))
     live, from_file = (re.search("(?m)^note: +(helm upgrade .*) --kube-context (.*)", item.stdout) for item in outputs)
     assert live[1] == from_file[1]
-    assert live[1].startswith("helm upgrade overlay kubeovn/kube-ovn -n releases ")
+    assert re.match(r"helm upgrade overlay kubeovn/\S+ -n releases ", live[1])
     assert live[2].startswith("lab --kubeconfig ")
     assert from_file[2].startswith('"${CONTEXT:?')
 

@@ -177,15 +177,15 @@ def test_run_does_not_roll_out_concurrent_template_change(
 
     with pytest.raises(StepFailed, match=r"modified by helm at .*: template.*ovn-central\.image"):
         run(real, build_allowed_plan(real, "remove", NODES[2]), watch=helm)
-    assert images(lab) == {"v1.13.15"}
+    assert images(lab) == {"v1.17.6"}
     assert is_paused(lab)
     lab.sleep(5.0)
     assert outdated(lab) >= 2, "the changed template should make the members' pods outdated"
-    change(lab, "v1.13.15")
+    change(lab, "v1.17.6")
     real.close()
     again = connect_kube_executor(lab, tmp_path, monkeypatch)
     run(again, build_allowed_plan(again, "remove", NODES[2]))
-    assert (images(lab), health.all_problems(lab.view())) == ({"v1.13.15"}, [])
+    assert (images(lab), health.all_problems(lab.view())) == ({"v1.17.6"}, [])
 
 
 def test_plan_is_refused_if_paused_rollout_has_pending_change(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import re
-from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
 
@@ -13,17 +12,14 @@ from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, DatabaseSizes
 from harness.cluster.spec import ClusterSpec
-from harness.emulator.change_log import ChangeLog
-from harness.emulator.clock import ScriptClock
-from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import diagnosis, guarded
 from harness.rehearsal.durations import estimate_durations
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.runner import run
 from harness.runner.session import MonitoredExecutor
-from harness.shell.interpreter import Streams, read_nothing
 from tests.support.cli import ovnswap
+from tests.support.operations.advised_commands import run_commands
 from tests.support.paths import TRANSCRIPTS_DIR
 
 pytestmark = pytest.mark.slow
@@ -38,13 +34,6 @@ def create_lab(ovs: str = "3.1.0", sizes: DatabaseSizes | None = LARGE, **option
     lab = SimulatedExecutor(spec)
     apply_initial_faults(lab, spec)
     return closing(lab)
-
-
-def run_commands(lab: SimulatedExecutor, commands: Iterable[str]) -> None:
-    shell = OperatorShell(ChangeLog(lab, ScriptClock(lab)), {}, (OLD,), "default").shell
-    for command in commands:
-        output = bytearray()
-        assert run_to_completion(shell.run(command, Streams(output.extend, output.extend, read_nothing))) == 0, output
 
 
 def set_memory_limit(lab: SimulatedExecutor, limit: str) -> None:

@@ -14,7 +14,7 @@ from harness.cluster.sizes import DatabaseSizes
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.diagnosis.conditions.size import detect_short_liveness_probe
-from tests.operations.test_large_databases import run_commands
+from tests.support.operations.advised_commands import run_commands
 from tests.support.views import names_of
 
 *_, MEMBER, SPARE = names_of(4)

@@ -177,7 +177,7 @@ def test_idle_stall_is_unknown_for_fault_pair_or_after_deadline() -> None:
 
 @pytest.mark.slow
 def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
-    options = ("--faults", "node-loss,reinstall,wipe", "--runs", "20", "--jobs", "1")
+    options = ("--faults", "node-loss,reinstall,wipe", "--runs", "20", "--jobs", "1", "--kube-ovn", "v1.16.2")
     result = ovnswap(*REPLACE, *options, "-o", "json", "--report", str(tmp_path))
     assert result.exit_code == 0
     report = json.loads(result.stdout)

@@ -49,7 +49,7 @@ from tests.support.views import Cluster, healthy, names_of, page_cluster
 A, B, C, D, E = names_of(5)
 UID = "05de1ec7-5def-53a3-a5e6-51b31e0ad1ab"
 PLANS = {
-    "documented remove": (healthy(3), lambda view: documented.remove(view, B)),
+    "documented remove": (healthy(3).kube_ovn("v1.16.24"), lambda view: documented.remove(view, B)),
     "documented add": (healthy(3, 1), lambda view: documented.add(view, D)),
     "guarded remove": (healthy(3), lambda view: guarded.remove(view, A)),
     "guarded remove 1.27": (healthy(3).kubernetes(1, 27), lambda view: guarded.remove(view, C)),

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_15, V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
@@ -15,7 +15,7 @@ from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB
 
 K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
 FIRST, SECOND, THIRD = ClusterSpec(versions=V1_17_6).node_names()
-OLD_RELEASE = ("--kube-ovn", V1_17_6.kube_ovn)
+OLD_RELEASE = ("--kube-ovn", V1_13_15.kube_ovn)
 needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 
 

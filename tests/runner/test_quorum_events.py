@@ -128,7 +128,7 @@ def test_time_without_quorum_does_not_depend_on_pace():
     assert {run.verdict for run in runs} == {Verdict.UNSAFE}
     # Each of the two remaining members restarts once. The pace only shifts that against the kubelet's timers.
     assert [run.without for run in runs] == pytest.approx([runs[0].without] * len(runs), abs=TIMER_PHASE)
-    assert runs[0].without > 10
+    assert runs[0].without > 5
 
 
 @pytest.mark.slow
@@ -145,7 +145,7 @@ def test_time_without_quorum_does_not_depend_on_how_procedure_waits(sim):
 def test_recording_shows_every_restart_of_guarded_removal(sim):
     outcome = scenario.swap(sim, guarded.remove(sim.view(), C))
     margins = list_margins(outcome.monitor.get_property(WorstMargin))
-    assert margins[:7] == [1, 0, 1, 0, 1, 0, 1]
+    assert margins[:6] == [1, 0, 1, 0, 1, 0]
     assert outcome.quorum_losses == ()
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -24,7 +24,9 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 OLD_NODE = "kube-ovn-control-plane3"
-CASE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1, versions=V1_17_6), seed=7)
+WITHOUT_DELETION_COSTS = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+"""A cluster whose plan has the most safeguards to remove, because Kubernetes 1.20 cannot protect a pod."""
+CASE = Case(PlanRequest("guarded", "remove", OLD_NODE), WITHOUT_DELETION_COSTS, seed=7)
 SEEDS = (None, 1, 2)
 
 EXPECTED_REASONS = {

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from bench import hunt
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -24,10 +24,10 @@ from tests.support.simulation import compute_run_digests
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
-WITHOUT_PRE_VOTE = replace(V1_17_6, ovs="3.1")
-"""The releases of the search. A pre-vote prevents most of the competing elections that reveal these bugs."""
+
 OLD_NODE = "kube-ovn-control-plane3"
-REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=WITHOUT_PRE_VOTE))
+REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1))
+"""The case that the search varies. Its OVS has no pre-vote, which prevents most elections that reveal these bugs."""
 DEFAULT_FAULT_TYPES = ("crash", "restart", "partition", "pause")
 """The fault types to inject. The list is short, because a mutant may hold endless elections, which makes runs slow."""
 RUNS = 200

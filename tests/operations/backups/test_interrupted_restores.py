@@ -107,7 +107,7 @@ def test_workload_detects_split_database(cluster):
     cluster.sleep(60)
     cluster.lab.found_cluster(Database.NB, A)
     cluster.scale(3)
-    cluster.sleep(60)
+    cluster.wait(lambda: len(cluster.find_leaders()) > 1, "two leaders")  # The leader checker soon restarts them.
     with pytest.raises(AssertionError, match="split"):
         cluster.workload.assert_one_cluster()
 
