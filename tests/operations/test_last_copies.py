@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1, V1_17_6
 from harness import executors
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -37,6 +37,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 NB = Database.NB
+
+KEEPS_SECOND_LEADER = V1_13_OVS_3_1
+"""A release whose leader checker lets a second cluster keep running. Later ones restart the leaders of both."""
 
 
 def inject_and_wait(lab, seconds, *faults):
@@ -254,7 +257,7 @@ def test_first_node_does_not_bootstrap_again_when_second_cluster_is_fixed_during
 
 def test_second_cluster_is_stopped_even_if_new_node_joined_it(tmp_path, monkeypatch):
     """The first node loses its disk while the new node starts, which joins the original nb but the second sb."""
-    lab = executors.create("sim", ClusterSpec(members=3, spares=1, versions=RECENT))
+    lab = executors.create("sim", ClusterSpec(members=3, spares=1, versions=KEEPS_SECOND_LEADER))
     lab.client().start()
     real, new = connect_kube_executor(lab, tmp_path, monkeypatch), lab.spec.node_names()[3]
     clusters, pause = {db: lab.view().cluster_id(db) for db in Database}, real.pause
@@ -283,7 +286,7 @@ def test_recovery_of_sb_also_stops_second_nb_cluster():
     """The second nb cluster would otherwise restart with ovn-central and accept writes until the next step times
     out.
     """
-    with closing(executors.create("sim", ClusterSpec(members=3, versions=RECENT))) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=KEEPS_SECOND_LEADER))) as lab:
         lab.client().start()
         inject_and_wait(lab, 20)
         cluster, rows = lab.view().cluster_id(NB), lab.client().history().acknowledged(NB)

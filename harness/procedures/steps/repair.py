@@ -251,7 +251,7 @@ class SetAside(Step):
         allowed, commands = self._find_allowed_leaders(view), []
         for db in self._required_databases if allowed else ():
             outside = health.live_hosts(view, db).difference(allowed or ())
-            if pods := [pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.address in outside]:
+            if pods := [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.address in outside]:
                 until = (
                     f"the leader of {db} is {' or '.join(sorted(allowed or ()))}; otherwise {self.node} cannot rejoin"
                 )
