@@ -201,7 +201,7 @@ def test_printed_node_ips_convert_standalone_databases_and_keep_first(lab, tmp_p
     assert result.stdout, result.output
     finding, *_ = json.loads(result.stdout)["findings"]
     assert finding["id"] == "standalone-database"
-    run_printed(lab, *finding["commands"])
+    run_printed(lab, " && ".join(finding["commands"]))
     wait_until_healthy(lab)
     assert run_printed(lab, "kubectl ko nbctl --bare --columns=name list Logical_Switch") == cluster.view().node_ips[0]
 

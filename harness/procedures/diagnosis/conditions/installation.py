@@ -105,6 +105,17 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
         "so check which node has the correct data"
     )
     value = word(f"NODE_IPS={','.join(addresses)}")
+    commands: tuple[str, ...] = (set_env_command(view, "Deployment", CENTRAL, value),)
+    if len(addresses) > 1:
+        # Since v1.15.18 and v1.16.3, standalone pods are Ready. A rollout would replace only one of them, which takes
+        # another one for the leader and never joins.
+        at = advice_commands.kubectl_with_namespace(view)
+        commands = (
+            f"kubectl scale deployment/{CENTRAL} {at} --replicas=0",
+            f"kubectl wait pod {at} -l app={CENTRAL} --for=delete --timeout=5m",
+            *commands,
+            f"kubectl scale deployment/{CENTRAL} {at} --replicas={len(addresses)}",
+        )
     central = view.workload(CENTRAL)
     by = central.managed_by if central is not None else ""
     values = (
@@ -113,11 +124,11 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
     )
     return Observation(
         f"{database} is a standalone database, because NODE_IPS of deployment/{CENTRAL} is empty",
-        "the start script needs NODE_IPS to create a cluster, and the pods fail their health check without a cluster",
+        "the start script needs NODE_IPS to create a cluster",
         "set NODE_IPS, so that the start script converts the database to a cluster"
         + others * (len(addresses) > 1)
         + values * bool(by),
-        (set_env_command(view, "Deployment", CENTRAL, value),),
+        commands,
         tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
         databases=(database.value,),
         forbids_all=True,
