@@ -17,7 +17,7 @@ class FaultKind(Enum):
 
     **Machines and disks.** NODE_DOWN powers a node off, and NODE_UP powers it on. WIPE empties the database directory
     while the server is running. NB_DAMAGED and SB_DAMAGED corrupt one database's file so that no server can read it.
-    NB_TRUNCATED and SB_TRUNCATED cut off the end of one file, in the middle of its last record. ZERO_TAIL kills the
+    NB_TRUNCATED and SB_TRUNCATED truncate one file in the middle of its last record. ZERO_TAIL kills the
     servers and appends zeros to both files, as a power failure can.
     KEEP_COPY saves a copy of the directory, and STALE_DISK kills the servers and restores that copy. FORGET makes the
     disk acknowledge syncs without persisting data, so a later NODE_DOWN loses all writes since then. DISK_FULL makes

@@ -97,7 +97,7 @@ class BaseMachine(ABC):
 
     @abstractmethod
     def truncate(self, database: Database) -> bool:
-        """Cut off the end of the file's last record, and return whether the file had a record after its header."""
+        """Truncate the file in its last record, and return whether the file had a record after its header."""
 
     @abstractmethod
     def append_zeros(self, database: Database) -> None:

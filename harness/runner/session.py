@@ -153,7 +153,8 @@ class Observer:
     def _record_data_loss(self, fault: Fault) -> None:
         """Mark the nodes of fault if it can cost them data that they have acknowledged."""
         # A file that ends in zeros has all its data, but the start script of some releases discards it.
-        is_discarded = fault.kind is FaultKind.ZERO_TAIL and rejects_zero_tail(self.lab.versions.kube_ovn)
+        is_zero_tail = fault.kind is FaultKind.ZERO_TAIL
+        is_discarded = is_zero_tail and rejects_zero_tail((self.last or self.lab.view()).versions.kube_ovn)
         if is_discarded or FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
             self.monitor.context.forgetful.update(fault.nodes)
             self.monitor.context.forgetful_hosts.update(self._find_addresses(fault.nodes))

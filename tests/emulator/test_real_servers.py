@@ -78,7 +78,7 @@ def test_exec_reaches_real_servers_and_files(lab: Lab) -> None:
         "ovsdb-tool db-name ../../../../../../../../etc/passwd"
     )
     assert exec_in_pod("mv /etc/ovn/ovnnb_db.db /etc/ovn/aside") == ""
-    assert lab.cluster.files(NODE).names == ("aside", "ovnsb_db.db")
+    assert [name for name in lab.cluster.files(NODE).names if not name.endswith(".hdr")] == ["aside", "ovnsb_db.db"]
     assert exec_in_pod(f"{appctl}sid OVN_Northbound").strip() == status.server_id, (
         "the server still has the moved file open"
     )

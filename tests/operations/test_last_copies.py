@@ -38,7 +38,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.essential]
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 NB = Database.NB
 
-KEEPS_SECOND_LEADER = V1_13_OVS_3_1
+KEEPS_SECOND_LEADER = replace(V1_13_OVS_3_1, kubernetes=(1, 30))
 """A release whose leader checker lets a second cluster keep running. Later ones restart the leaders of both."""
 
 

@@ -105,10 +105,7 @@ def check_change(
         for check in plan_checks.check_restart_quorum(view, members, accept_stall=accept_stall):
             yield _adapt_restart_advice(view, change, check)
     first_new_value = next((value for value in new_values if value != view.node_ips), final_value)
-    is_new_node_alone = change.new is not None and first_new_value == (change.new.address,)
-    if is_new_node_alone and _is_set_after_join(plan_steps, first_new_value):
-        first_new_value = view.node_ips  # The new node has the data by the time that it becomes the first address.
-    yield from plan_checks.check_first_address(view, first_new_value)
+    yield from _check_first_address(view, change, plan_steps, first_new_value)
     only_clients_remain = best.change.is_done(best.change.initial_state)
     may_kick_first = not only_clients_remain and not best.change.leader_deletes_database
     yield from plan_checks.check_version(view, kick_first=may_kick_first)
@@ -117,6 +114,15 @@ def check_change(
     if not best.order.steps and not only_clients_remain:
         seen = "no order of commands was found that makes this change without losing quorum"
         yield Check(NO_ORDER, preflight.REFUSED, seen, why="the search starts from the cluster's current state")
+
+
+def _check_first_address(
+    view: ClusterView, change: Change, plan_steps: Sequence[Step], node_ips: tuple[str, ...]
+) -> list[Check]:
+    is_new_node_alone = change.new is not None and node_ips == (change.new.address,)
+    if is_new_node_alone and _is_set_after_join(plan_steps, node_ips):
+        node_ips = view.node_ips  # The new node has the data by the time that it becomes the first address.
+    return plan_checks.check_first_address(view, node_ips)
 
 
 def _is_set_after_join(plan_steps: Sequence[Step], node_ips: tuple[str, ...]) -> bool:

@@ -251,7 +251,9 @@ class SetAside(Step):
         allowed, commands = self._find_allowed_leaders(view), []
         for db in self._required_databases if allowed else ():
             outside = health.live_hosts(view, db).difference(allowed or ())
-            if pods := [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.address in outside]:
+            # Another member can lead before its pod is Ready. This node's own container may be crashing.
+            usable = (pod for pod in view.pods_of(CENTRAL) if pod.ready or (pod.active and pod.node != self.node))
+            if pods := [pod.name for pod in usable if pod.address in outside]:
                 until = (
                     f"the leader of {db} is {' or '.join(sorted(allowed or ()))}; otherwise {self.node} cannot rejoin"
                 )

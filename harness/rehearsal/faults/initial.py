@@ -107,7 +107,7 @@ _RECOVERY_FAULTS = (
     ),
     *(
         _initial_fault(
-            kind.value, f"the end of the {db} file is cut off and the servers are killed", (0.0, kind), (0.0, _F.CRASH)
+            kind.value, f"the {db} file is truncated and the servers are killed", (0.0, kind), (0.0, _F.CRASH)
         )
         for db, kind in zip(DATABASES, (_F.NB_TRUNCATED, _F.SB_TRUNCATED), strict=True)
     ),

@@ -6,14 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
 from tests.support.truth.advice_follower import parse_advice
 
 pytestmark = [pytest.mark.slow, needs_kubectl, pytest.mark.usefixtures("real_ovsdb")]
-SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
+"""A release in which ovs-ovn mounts the database directory, so that `status` sees the files on a spare node."""
 MEMBER, *OTHER_MEMBERS, SPARE = SPEC.node_names()
 SPEED, TIMEOUT = 4.0, 600.0
 CLUSTER = (
