@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import lru_cache
 from hashlib import sha1
 from pathlib import Path
 
@@ -42,9 +43,29 @@ class DatabaseLog:
 def read(path: Path) -> DatabaseLog | None:
     """Parse the file up to its first damaged record. Return None if the file is missing or cannot be opened."""
     try:
-        content = path.read_bytes()
+        return _parse(path.read_bytes())
     except OSError:
         return None
+
+
+def read_first_record(path: Path) -> DatabaseLog | None:
+    """Like :func:`read`, but ignore the log. The fields ``left`` and ``servers`` then describe the last snapshot.
+
+    The probes and the leader checker ask several times per second, so their cost must not grow with the log.
+    """
+    try:
+        with path.open("rb") as stream:
+            return _parse_cached(stream.readline() + stream.readline())
+    except OSError:
+        return None
+
+
+@lru_cache(maxsize=16)
+def _parse_cached(content: bytes) -> DatabaseLog:
+    return _parse(content)
+
+
+def _parse(content: bytes) -> DatabaseLog:
     try:
         if content.startswith(b"OVSDB JSON"):
             schema = json.loads(content.split(b"\n")[1])

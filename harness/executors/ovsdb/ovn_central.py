@@ -121,6 +121,13 @@ The lab's clock is scaled, but real programs do not start any faster. Without th
 them repeatedly on a busy machine.
 """
 
+FILE_CHECK_INTERVAL = 6.0
+"""The real seconds for which the probes trust a file that has passed ``check-cluster``.
+
+The scaled clock runs the probes about ten times as often as in a real cluster, but each check still reads the whole
+log. A file that is replaced or deleted is noticed immediately.
+"""
+
 MIN_ELECTION_TIMER_MS = 100
 """The minimum election timer that ovsdb-tool accepts, in milliseconds (ovsdb/raft.c)."""
 
@@ -160,6 +167,8 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         self._election_timer_ms = max(MIN_ELECTION_TIMER_MS, round(site.election_timer_ms * site.clock.scale))
         self._scale = site.clock.scale
         self._environment = site
+        self._intact_files: dict[tuple[Database, int], tuple[float, script_requests.FileInspection | None]] = {}
+        """The time and the result of the last passed check, by database and inode."""
 
     @property
     def is_starting(self) -> bool:
@@ -194,12 +203,26 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             return is_central_healthy(
                 statuses,
                 self._profile,
-                inspect_file=lambda db: self._file_state(Database(db)),
+                inspect_file=self._inspect_for_probe,
                 processes_run=processes_run,
                 has_node_ips=bool(self.pod.env.get("NODE_IPS")),
             )
         except Over:
             return False
+
+    def _inspect_for_probe(self, name: str) -> script_requests.FileInspection:
+        """Inspect a file, unless the same file has passed within :data:`FILE_CHECK_INTERVAL`."""
+        db = Database(name)
+        try:
+            inode = self.machine.database_path(db).stat().st_ino
+        except FileNotFoundError:
+            return self._file_state(db)
+        passed_at, state = self._intact_files.get((db, inode), (-math.inf, None))
+        if state is None or time.monotonic() - passed_at > FILE_CHECK_INTERVAL:
+            state = self._file_state(db)
+            if state.is_intact(accepts_zero_tail=False):
+                self._intact_files[db, inode] = time.monotonic(), state
+        return state
 
     def _health_facts(self, db: Database, timeout: float) -> HealthFacts | None:
         try:
@@ -261,7 +284,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def save_headers(self) -> None:
         for db in DATABASES:
-            log = database_files.read(self.machine.database_path(db))
+            log = database_files.read_first_record(self.machine.database_path(db))
             if log is None or log.format is not database_files.Format.CLUSTERED or self.has_exited:
                 continue
             if log.joined or self._profile.saves_joining_header:
@@ -366,7 +389,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
     def _file_state(self, db: Database) -> script_requests.FileInspection:
         header = self._read_header(db)
         path = self.machine.database_path(db)
-        log = database_files.read(path)
+        log = database_files.read_first_record(path)
         if log is None:
             return script_requests.FileInspection(script_requests.FileKind.MISSING, header=header)
         if log.format is database_files.Format.OTHER or log.name != db.schema:
@@ -374,18 +397,21 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         if log.format is database_files.Format.STANDALONE:
             return script_requests.FileInspection(script_requests.FileKind.STANDALONE, header=header)
         verdict = self.processes.run_tool("ovsdb-tool", "check-cluster", str(path))
-        # %W is the inode's birth time, or 0 if that is unknown.
-        birth = self.processes.run_tool("stat", "-c", "%.6W", str(path))
-        born = float(birth.out) if birth.code == 0 else 0.0
+        has_joined = "has not joined the cluster" not in verdict.error
         return script_requests.FileInspection(
             script_requests.FileKind.CLUSTERED,
-            joined="has not joined the cluster" not in verdict.error,
-            age=max(0.0, time.time() - born) / self._scale if born else math.inf,
+            joined=has_joined,
+            age=math.inf if has_joined else self._read_age(path),  # Only the age of a joining file matters.
             healthy=verdict.code == 0,
             sid=log.sid,
             header=header,
             has_zero_tail=verdict.code != 0 and self._has_zero_tail(path),
         )
+
+    def _read_age(self, path: Path) -> float:
+        birth = self.processes.run_tool("stat", "-c", "%.6W", str(path))  # %W is 0 if the birth time is unknown.
+        born = float(birth.out) if birth.code == 0 else 0.0
+        return max(0.0, time.time() - born) / self._scale if born else math.inf
 
     def _has_zero_tail(self, path: Path) -> bool:
         try:

@@ -285,3 +285,14 @@ def test_sweep_removes_directory_if_owner_pid_was_reused(base: Path) -> None:
     directory = base / f"ovnswap-{processes.pid_namespace()}-{os.getpid()}-{ticks - 1}-abc"
     directory.mkdir()
     assert run_directories.remove_abandoned_directories() == (directory,)
+
+
+def test_read_first_record_ignores_log_and_notices_new_file(tmp_path: Path) -> None:
+    path = tmp_path / "db"
+    path.write_bytes(records(HEADER, {"note": "left"}))
+    assert (database_files.read(path).left, database_files.read_first_record(path).left) == (True, False)
+    path.write_bytes(records({**HEADER, "cluster_id": C}))
+    assert database_files.read_first_record(path).cid == C
+    path.write_bytes(bytes(4096))
+    assert database_files.read_first_record(path).format is Format.OTHER
+    assert database_files.read_first_record(tmp_path / "missing") is None
