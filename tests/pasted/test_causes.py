@@ -107,7 +107,9 @@ def test_diagnosis_attributes_standalone_databases_to_empty_node_ips(value: str 
         assert {check.id for check in checks} == {"standalone-database"}
         for check in checks:
             assert mentions(check.seen, "NODE_IPS", "deployment/ovn-central")
-            assert check.commands[0].endswith(f"NODE_IPS={','.join(list(ADDRESSES.values())[:count])}")
+            (set_env,) = (command for command in check.commands if "set env" in command)
+            assert set_env.endswith(f"NODE_IPS={','.join(list(ADDRESSES.values())[:count])}")
+            assert check.commands[0].endswith("--replicas=0") == (count > 1), "several pods must stop first"
             assert (mentions(check.todo, "first")) == (count > 1)
 
 
