@@ -25,6 +25,7 @@ TABLE_PATH = Path(__file__).with_suffix(".json")
 
 _CHECKSUM_LINE = re.compile(r"(?P<checksum>[0-9a-f]{64}) +(?P<path>\S+)")
 _MISSING_FILE_LINE = re.compile(r"sha256sum: (?:can't open )?'?(?P<path>[^\s':]+)'?: No such file or directory")
+_UNREADABLE = re.compile(r'sha256sum"?: (?:(?:command |executable file )?not found|.*Permission denied)')
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +62,12 @@ def parse_checksums(output: str) -> dict[str, str] | None:
 
     Return None unless each file has either a checksum or the error that it does not exist. A partial result could
     match an older release, or make known scripts seem unknown.
+
+    Every image of Kube-OVN has sha256sum and readable scripts. If this one does not, return an empty result, which
+    matches no release.
     """
+    if _UNREADABLE.search(output):
+        return {}
     checksums, missing = dict[str, str](), set[str]()
     for line in map(str.strip, output.splitlines()):
         if (match := _CHECKSUM_LINE.fullmatch(line)) and match["path"] in SCRIPT_PATHS:

@@ -78,6 +78,17 @@ def test_unknown_scripts_do_not_block_status_or_plan(write_cluster):
         assert "scripts match no examined Kube-OVN release" in unwrapped(result)
 
 
+@pytest.mark.parametrize(
+    "error",
+    ["sh: 2: sha256sum: not found", "sha256sum: /kube-ovn/start-db.sh: Permission denied"],
+    ids=["no-program", "denied"],
+)
+def test_rehearsal_is_inconclusive_if_image_does_not_allow_reading_checksums(collected, tmp_path, error):
+    file = tmp_path / "cluster.txt"
+    file.write_text(collected.replace(format_checksums(find_checksums("v1.17.6")), f"{error}\n"))
+    assert ovnswap("rehearse", "remove", OLD_NODE, str(file), *ONE_RUN).exit_code == ExitCode.INCONCLUSIVE
+
+
 def test_rehearsal_and_receipt_need_acceptance_of_these_unknown_scripts(write_cluster, tmp_path):
     file, plan, receipt = write_cluster("v1.17.6", UNKNOWN), str(tmp_path / "plan.json"), tmp_path / "receipt.json"
     ovnswap("plan", "remove", OLD_NODE, file, "-o", "json", "-f", plan)

@@ -409,7 +409,7 @@ def read_ovs_version(api: ApiServerClient, container: ContainerRef) -> str:
 def read_script_checksums(api: ApiServerClient, container: ContainerRef) -> dict[str, str] | None:
     """Return the checksums of the scripts in the pod's image, or None if they cannot be read."""
     result = pod_exec.run(api, container, CHECKSUM_COMMAND, APPCTL_TIMEOUT + EXEC_OVERHEAD)
-    return parse_checksums(b"\n".join((result.stdout, result.stderr)).decode(errors="replace"))
+    return parse_checksums("\n".join((result.stdout_text, result.stderr.decode(errors="replace"), result.error)))
 
 
 def probe_from_containers(api: ApiServerClient, containers: Mapping[str, ContainerRef | None]) -> tuple[PortProbe, ...]:

@@ -407,7 +407,7 @@ BEGIN {
   phrases = time "[|][0-9]+[|][a-z_]+[|][A-Z]+[|]|(ov[sn]-appctl|ovn-nbctl|ovsdb-tool|ovsdb-client|ovsdb error|status|ls|sha256sum): " \
     "|/(etc|var/run)/ovn/ovn[ns]b_db[.](db|ctl|pid)|from " ip " to " ip " port [0-9]+: (blocked|not checked): " \
     "|cannot (connect to|read pidfile)|failed to connect to|unknown cluster|\"cluster/status\" is not a valid command" \
-    "|server returned an error|Alarm clock|terminating with signal [0-9]+|(command terminated|failed) with (exit code|status) [0-9]+" \
+    "|server returned an error|Alarm clock|terminating with signal [0-9]+|sha256sum: (command )?not found|(command terminated|failed) with (exit code|status) [0-9]+" \
     "|Defaulted container|Cannot fork|No such file or directory|Permission denied|Connection (refused|reset by peer)|timed out|Protocol error" \
     "|No route to host|Network is unreachable|No space left on device|Disk quota exceeded|Input/output error|virtual memory exhausted" \
     "|record [0-9]+ (truncates log from [0-9]+ to [0-9]+ entries|shows that)?|has not joined the cluster|all logs are empty" \

@@ -59,8 +59,19 @@ def test_redaction_keeps_checksums_even_if_node_is_named_like_script(collected, 
     assert read_view(redact(text, "cluster.txt")).versions.scripts == scripts
 
 
+@pytest.mark.parametrize(
+    "output",
+    ["sh: 40: sha256sum: not found\n", OUTPUT.replace("No such file or directory", "Permission denied", 1)],
+    ids=["no program", "denied"],
+)
+def test_image_that_prevents_read_has_unknown_scripts(collected, output):
+    text = collected.replace(OUTPUT, output)
+    for variant in (text, redact(text, "cluster.txt")):
+        assert [finding.id for finding in diagnose(read_view(variant))] == ["unknown-scripts"]
+
+
 def test_redaction_removes_other_output_of_sha256sum(collected):
-    text = collected.replace(OUTPUT, f"{'5' * 64}  /kube-ovn/acme.sh\nsha256sum: /acme: Permission denied\n")
+    text = collected.replace(OUTPUT, f"{'5' * 64}  /kube-ovn/acme.sh\nsha256sum: /acme: Is a directory\n")
     redacted = redact(text, "cluster.txt")
     assert "acme" not in redacted
     assert read_view(redacted).versions.scripts is None
@@ -70,9 +81,7 @@ def test_redaction_removes_other_output_of_sha256sum(collected):
     "output",
     [
         "",
-        "sh: 40: sha256sum: not found\n",
         "".join(OUTPUT.splitlines(keepends=True)[:2]),
-        OUTPUT.replace("No such file or directory", "Permission denied", 1),
     ],
 )
 def test_failed_read_leaves_release_of_tag_and_causes_no_finding(collected, output):
