@@ -9,6 +9,7 @@ import pytest
 from ci.pinned import V1_17_6
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History, Regression, Write
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.raft_events import (
@@ -170,8 +171,8 @@ def entry_changes_two_servers() -> Files:
     return Files().write(A, EntryAppended(3, 1, None, servers(A)))
 
 
-def removed_server_rejoins() -> Files:
-    files = Files()
+def removed_server_rejoins(context: RunContext | None = None) -> Files:
+    files = Files(context)
     for index, members in ((3, servers(A, B)), (4, servers(A, B, C))):
         for sid in (A, B):
             files.write(sid, EntryAppended(index, 1, None, members))
@@ -246,6 +247,12 @@ def test_raft_state_lost_to_disk_fault_is_not_reported() -> None:
     files = Files(RunContext(forgetful={"three"})).write(C, TermRecorded(5, B), ProcessExited((), 5, B))
     files.open(C, contents(EntryAppended(2, 1), commit=2, term=1)).write(C, TermRecorded(5, A))
     assert files.messages == []
+
+
+@pytest.mark.parametrize(("damaged", "is_reported"), [(C, False), (B, True)], ids=["same node", "other node"])
+def test_reused_server_id_is_excused_only_on_node_that_lost_its_file(damaged, is_reported) -> None:
+    messages = removed_server_rejoins(RunContext(forgetful_hosts={host_of(address(damaged))})).messages
+    assert any(message.startswith("S14:") for message in messages) == is_reported
 
 
 def test_nb_and_sb_are_checked_independently() -> None:
