@@ -2,7 +2,7 @@
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -38,7 +38,7 @@ def test_ovs_ovn_restart_commands_do_not_wait_for_pod_on_down_node(release: str)
 
 
 def test_controller_wait_command_has_timeout_only_if_node_is_down() -> None:
-    lab = Lab(ClusterSpec(members=3, spares=0, versions=V1_13_OVS_3_1), Tape(seed=1))
+    lab = Lab(ClusterSpec(members=3, spares=0, versions=V1_17_6), Tape(seed=1))
     lab.sleep(30.0)
     step = AwaitClients("kube-ovn-controller")
     assert "--timeout" not in step.commands(lab.view())[0]

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1, V1_17_6
 from harness.cluster import DATABASES, ClusterView, Database, Versions, health, run_record
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord
@@ -28,8 +29,7 @@ from tests.support.truth.terminal import Terminal
 pytestmark = pytest.mark.slow
 
 
-def cluster(minor: int = 30, members: int = 3, seed: int = 3, *, chart_v2: bool = False) -> Lab:
-    versions = Versions((1, minor), "v1.13.15", "3.1")
+def cluster(versions: Versions = V1_17_6, members: int = 3, seed: int = 3, *, chart_v2: bool = False) -> Lab:
     lab = Lab(ClusterSpec(members=members, spares=1, versions=versions, chart_v2=chart_v2), Tape(seed=seed))
     lab.sleep(60.0)
     return lab
@@ -56,10 +56,12 @@ def changes(terminal: Terminal) -> list[str]:
 
 @pytest.mark.sampled("scripts run", 12)
 @pytest.mark.parametrize("dead", [True, False])
-@pytest.mark.parametrize("minor", [20, 30])
+@pytest.mark.parametrize("versions", [V1_13_OVS_3_1, V1_17_6], ids=["Kubernetes 1.20", "current"])
 @pytest.mark.parametrize(("verb", "members"), [("replace", 3), ("remove", 5), ("add", 3)])
-def test_script_produces_planned_membership(verb: str, members: int, minor: int, dead: bool, tmp_path: Path) -> None:
-    lab = cluster(minor, members)
+def test_script_produces_planned_membership(
+    verb: str, members: int, versions: Versions, dead: bool, tmp_path: Path
+) -> None:
+    lab = cluster(versions, members)
     if dead and verb != "add":
         lab.inject(Fault(FaultKind.NODE_DOWN, (lab.spec.node_names()[members - 1],)))
         lab.sleep(90.0)

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, DATABASES, Database, Versions, health
+from ci.pinned import V1_17_6
+from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.export.script import render_script, required_functions, step_calls, variable_assignments
@@ -32,7 +33,7 @@ SHORT_WAITS = "sleep() { case ${left-} in [2-9][0-9] | [1-9][0-9][0-9]) left=9 ;
 
 
 def create_lab(members: int = 3, ovs: str = "3.5", begin: tuple[tuple[str, str], ...] = ()) -> Lab:
-    spec = ClusterSpec(members=members, spares=1, begin=begin, versions=Versions((1, 30), "v1.13.15", ovs))
+    spec = ClusterSpec(members=members, spares=1, begin=begin, versions=replace(V1_17_6, ovs=ovs))
     lab = Lab(spec, Tape(seed=5))
     lab.sleep(60.0)
     inject_initial_faults(lab, spec)

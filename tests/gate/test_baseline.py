@@ -27,20 +27,7 @@ from tests.support.paths import RUNBOOKS_DIR
 
 (GUARDED,) = built_in_subjects("guarded:remove", (3,))
 VARIANTS = GUARDED.select_clusters(VERSION_PROFILES[:1])
-QUICK = (
-    "--runs",
-    "1",
-    "--jobs",
-    "1",
-    "--replays",
-    "0",
-    "--kube-ovn",
-    "v1.13.15",
-    "--kubernetes",
-    "1.20",
-    "--ovs",
-    "3.1",
-)
+QUICK = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.17.6", "--kubernetes", "1.36")
 
 
 def build_plan_without(kind: type[steps.Step]) -> Subject:

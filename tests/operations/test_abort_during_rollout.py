@@ -64,7 +64,7 @@ def members(lab):
 
 def test_rollback_makes_returning_node_voter_before_kick_despite_outdated_pod_template(lab):
     run_until(lab, build_replace_plan(lab, C, D), "scale ovn-central to 3")
-    set_image(lab, "v1.13.16")
+    set_image(lab, "v1.17.5")
     back = build_replace_plan(lab, D, C)  # Regression: the forecast assumed two members and refused the plan.
     vote = next(n for n, step in enumerate(back.steps) if isinstance(step, AwaitVoter) and mentions(step.title, C))
     kick = next(n for n, step in enumerate(back.steps) if isinstance(step, Remove) and step.database.value == "nb")
@@ -89,16 +89,16 @@ def test_rollback_does_not_bootstrap_second_cluster_while_new_node_is_leader(lab
 def test_plan_distinguishes_replica_sets_with_same_node_ips(lab):
     """Regression: the plan was always refused, because scaling down would have deleted a member's pod."""
     run_until(lab, build_replace_plan(lab, C, D), "scale ovn-central to 3")
-    set_image(lab, "v1.13.16")
+    set_image(lab, "v1.17.5")
     run_until(lab, build_replace_plan(lab, D, C), "wait for kube-ovn-control-plane3 to become a voter")
-    set_image(lab, "v1.13.17")
+    set_image(lab, "v1.17.4")
     run(lab, build_replace_plan(lab, D, C))
     assert members(lab) == {A, B, C}
 
 
 def test_rollout_deletes_predicted_pod_if_outdated_pods_have_two_replica_sets(lab):
     run_until(lab, build_replace_plan(lab, C, D), "roll pod 2 of 3")
-    set_image(lab, "v1.13.16")
+    set_image(lab, "v1.17.5")
     view = lab.view()
     central = view.workload(CENTRAL)
     outdated = rollout_order.outdated_pods(view, central)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
@@ -19,7 +19,7 @@ from tests.support.truth.plan_executor import measure_damage, run_plan_commands
 
 pytestmark = pytest.mark.slow
 
-FIRST, SECOND, THIRD, SPARE = ClusterSpec(spares=1, versions=V1_13_OVS_3_1).node_names()
+FIRST, SECOND, THIRD, SPARE = ClusterSpec(spares=1, versions=V1_17_6).node_names()
 CHANGES = {
     "remove-then-replace": (("remove", FIRST), RollNextPod, 2, ("replace", THIRD, FIRST)),
     "replace-then-remove": (("replace", FIRST, SPARE), ScaleIn, 1, ("remove", SPARE)),

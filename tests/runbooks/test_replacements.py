@@ -12,20 +12,7 @@ from tests.support.paths import RUNBOOKS_DIR
 
 OPERATOR_RUNBOOKS = RUNBOOKS_DIR / "operators"
 REPLACE = (OPERATOR_RUNBOOKS / "replace.zh.md").read_text(encoding="utf-8")
-QUICK_GATE_OPTIONS = (
-    "--runs",
-    "1",
-    "--jobs",
-    "1",
-    "--replays",
-    "0",
-    "--kube-ovn",
-    "v1.13.15",
-    "--ovs",
-    "3.1",
-    "--kubernetes",
-    "1.22",
-)
+QUICK_GATE_OPTIONS = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.17.6", "--kubernetes", "1.36")
 
 
 def lint_errors(tmp_path, text, *options):

@@ -295,7 +295,7 @@ def deployment(**spec: Any) -> dict[str, Any]:
         "containers": [
             {
                 "name": "ovn-central",
-                "image": "docker.io/kubeovn/kube-ovn:v1.13.15",
+                "image": "docker.io/kubeovn/kube-ovn:v1.17.6",
                 "env": env,
                 "volumeMounts": [{"name": "config", "mountPath": "/etc/ovn"}],
             }

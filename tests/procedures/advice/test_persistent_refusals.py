@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -26,7 +26,7 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 
 pytestmark = pytest.mark.slow
 
-A, B, C, D = ClusterSpec(members=4, versions=V1_13_OVS_3_1).node_names()[:4]
+A, B, C, D = ClusterSpec(members=4, versions=V1_17_6).node_names()[:4]
 REPLACE, STOP = ("replace", C, "--with", D), ("stop", B)
 CENTRAL, CONTROLLER = "deployment/ovn-central -n kube-system", "deployment/kube-ovn-controller -n kube-system"
 

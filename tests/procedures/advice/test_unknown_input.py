@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
@@ -39,7 +39,7 @@ def test_following_advice_corrects_wrong_value(search) -> None:
 @pytest.fixture(scope="module")
 def capture():
     """Return a function that captures the output of commands in a healthy cluster."""
-    with closing(Lab(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:
+    with closing(Lab(ClusterSpec(members=3, spares=1, versions=V1_17_6), Tape(seed=1))) as lab:
         yield lambda *commands: "".join(f"$ {command}\n{run_command(lab, command).out}" for command in commands)
 
 

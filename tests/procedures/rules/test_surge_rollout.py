@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness import scenario
 from harness.cluster import Fact, Versions
 from harness.cluster.spec import ClusterSpec
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 SURGE = Versions((1, 30), "v1.14.20", "3.5")
 ON_DELETE = Versions((1, 30), "v1.11.17", "3.1")
 NO_SURGE = Versions((1, 20), "v1.14.20", "3.5")
-_, OLD, _, NEW, WORKER = NODES = ClusterSpec(spares=2, versions=V1_13_OVS_3_1).node_names()
+_, OLD, _, NEW, WORKER = NODES = ClusterSpec(spares=2, versions=V1_17_6).node_names()
 
 
 def start_lab(versions, down):

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1
+from ci.pinned import V1_17_6
 from harness.cluster import DATABASES, Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -19,7 +19,7 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import Watch
 
-A, B, C, D = ClusterSpec(members=4, versions=V1_13_OVS_3_1).node_names()
+A, B, C, D = ClusterSpec(members=4, versions=V1_17_6).node_names()
 CENTRAL = "deployment/ovn-central -n kube-system"
 YES = ("--yes", "--no-write-probe")
 TYPING_SECONDS = 1.0
