@@ -35,6 +35,7 @@ from harness.export.rollback import (
     format_spare_commands,
 )
 from harness.procedures import steps
+from harness.procedures.phases import group_by_phase
 from harness.procedures.plan import NoteTiming, Plan, StepForecast, is_guarded, select_tasks
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.rules import disk_space
@@ -55,7 +56,7 @@ from harness.procedures.steps.projection import project_views
 from harness.procedures.steps.repair import find_allowed_leaders
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.layout import wrap_command, wrap_text
-from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
+from harness.report.plan_text import format_tolerance, header_lines
 from harness.report.wording import execution_node
 from harness.util.quoting import clean, word
 

@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL, DATABASES, health
 from harness.errors import ExitCode
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
-from harness.report.plan_text import list_phases
+from harness.procedures.phases import list_phases
 from harness.runner.runner import Runner
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT

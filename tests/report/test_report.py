@@ -22,6 +22,7 @@ from harness.export.script import render_script
 from harness.invariants import Violation
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
+from harness.procedures.phases import assign_phases
 from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.safe_points import find_complete_steps
 from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
@@ -31,7 +32,7 @@ from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
 from harness.report import layout, status_text, terminal
 from harness.report.layout import wrap_command, wrap_if_prose
-from harness.report.plan_text import assign_phases, format_tolerance, plan_lines
+from harness.report.plan_text import format_tolerance, plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines
 from harness.report.status import build_status_report

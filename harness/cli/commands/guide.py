@@ -43,6 +43,7 @@ lazy from harness.operations.execution import create_run_record
 lazy from harness.operations.run_progress import add_initial_progress
 lazy from harness.procedures.advice.search import build_plan_with_remedies
 lazy from harness.procedures.custom.own_steps import PendingSteps
+lazy from harness.procedures.phases import list_phases
 lazy from harness.procedures.plan import NoteTiming, Plan, select_tasks
 lazy from harness.procedures.request import PlanRequest
 lazy from harness.procedures.rules.catalogue import LOCK_FREE
@@ -62,7 +63,6 @@ lazy from harness.procedures.steps import (
 )
 lazy from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 lazy from harness.procedures.steps.transfer import can_transfer
-lazy from harness.report.plan_text import list_phases
 lazy from harness.report.run_outcome import format_port_lines
 lazy from harness.report.status_text import check_lines
 lazy from harness.report.wording import TOLERANCE, format_tolerance, short_subject

@@ -6,16 +6,15 @@ These checks are not part of ``build_plan``, because a rehearsal must be able to
 """
 
 import math
-from collections.abc import Iterator, Mapping
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
+from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
-from harness.cluster.spec import ClusterSpec
-from harness.errors import Interrupted, OvnswapError, WaitTimeout
+from harness.errors import Interrupted, WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants.liveness import MAX_STALL_SECONDS, WriteOutage
 from harness.procedures.custom.preflight import add_preflight_checks
@@ -29,15 +28,11 @@ from harness.procedures.planning.validation import (
     check_quorum_forecast,
 )
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
-from harness.procedures.steps import Step
-from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, MAX_SIMULATED_MIB, build_matching_spec
-from harness.rehearsal.lab_setup import apply_initial_faults
+from harness.rehearsal.cluster_copy import CannotSimulate, open_cluster_copy, select_steps
 from harness.runner import Pace, Progress
 from harness.runner.end_check import check_end_state, wait_until_settled
 from harness.runner.evaluation import StallLimit, await_service
 from harness.runner.session import MonitoredExecutor
-from harness.tape import Tape
-lazy from harness.executors.sim.executor import SimulatedExecutor
 
 _OUTAGE = "without quorum, a database accepts no writes"
 
@@ -194,10 +189,6 @@ def _suggest_fix(request: PlanRequest, *, is_temporary: bool = False) -> str:
     return f"{advice}, and apply it with --pace 15" if request.procedure == ProcedureName.DOCUMENTED else advice
 
 
-class CannotSimulate(Exception):
-    """The simulator cannot reproduce the cluster. The message gives the reason."""
-
-
 @dataclass(frozen=True, slots=True)
 class SimulationResult:
     """The problems of a simulated run. A text is "" if that problem did not occur.
@@ -220,50 +211,8 @@ def simulate_plan(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | 
 
     Raise :class:`CannotSimulate` if the simulator cannot reproduce the cluster's size, releases or state.
     """
-    spec = _build_spec(plan, view)
-    try:
-        lab = SimulatedExecutor(spec, Tape(seed=None))
-        apply_initial_faults(lab, spec)
-    except (OvnswapError, WaitTimeout) as error:
-        raise CannotSimulate(error.seen if isinstance(error, OvnswapError) else str(error)) from error
-    with closing(lab):
-        actual, simulated = _describe_state(view), _describe_state(lab.view())
-        if differences := [name for name, value in actual.items() if simulated[name] != value]:
-            raise CannotSimulate(f"the simulator cannot reproduce this cluster's {' and '.join(differences)}")
+    with open_cluster_copy(plan, view) as lab:
         return _SimulatedRun(plan, lab, view).run(pace, StallLimit(max_stall))
-
-
-def _build_spec(plan: Plan, view: ClusterView) -> ClusterSpec:
-    """Return a lab with the members of ``view`` and every other node that the plan names."""
-    if (spec := build_matching_spec(plan, view)) is None:
-        raise CannotSimulate(f"the simulator supports 1 to {MAX_SIMULATED_MEMBERS} members")
-    if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
-        raise CannotSimulate(f"the simulator supports database files of up to {MAX_SIMULATED_MIB} MiB")
-    named = {getattr(step, "node", "") for step in plan.steps}.difference(spec.node_names())
-    others = tuple((node.name, node.address) for node in view.nodes if node.name in named)
-    return replace(
-        spec,
-        nodes=(*spec.nodes, *others),
-        spares=spec.spares + len(others),
-        deleted=tuple(name for name in spec.down if view.node(name) is None),
-    )
-
-
-def _describe_state(view: ClusterView) -> Mapping[str, object]:
-    """Return the parts of the cluster's state that determine what the steps do to ovn-central, by display name."""
-    central = view.workload(CENTRAL)
-    outdated = rollout_order.outdated_pods(view, central) if central is not None else ()
-    return {
-        "members": [sorted(health.member_hosts(view, database)) for database in DATABASES],
-        "running servers": [
-            health.running_hosts(view, database).intersection(health.member_hosts(view, database))
-            for database in DATABASES
-        ],
-        "NODE_IPS": view.node_ips,
-        "node labels": {node.address for node in view.labelled()},
-        "replica count": central and central.replicas,
-        "unfinished rollout": central and (central.paused, bool(outdated)),
-    }
 
 
 class _SimulatedRun:
@@ -271,7 +220,7 @@ class _SimulatedRun:
 
     def __init__(self, plan: Plan, lab: LabExecutor, view: ClusterView) -> None:
         self._lab = lab
-        numbered = list(_select_steps(plan, view, lab.view()))
+        numbered = list(select_steps(plan, view, lab.view()))
         self._numbers = [number for number, _ in numbered]
         self._plan = replace(plan, steps=tuple(step for _, step in numbered))
         self._session = MonitoredExecutor(lab, plan=self._plan)
@@ -326,11 +275,3 @@ class _SimulatedRun:
         databases = [name for name, margin in self._session.lowest_tolerance.items() if margin < 0]
         if databases and not self._quorum_loss:
             self._quorum_loss = f"{' and '.join(databases)} lost quorum {self._position}"
-
-
-def _select_steps(plan: Plan, view: ClusterView, lab_view: ClusterView) -> Iterator[tuple[int, Step]]:
-    """Yield the numbered steps, except those for a client that the real cluster has and the simulator lacks."""
-    absent = {workload.name for workload in view.workloads if lab_view.workload(workload.name) is None}
-    for number, step in enumerate(plan.steps, 1):
-        if getattr(step, "workload", "") not in absent:
-            yield number, step

@@ -6,9 +6,9 @@ import pytest
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.procedures import steps
+from harness.procedures.phases import assign_phases
 from harness.procedures.plan import Plan
 from harness.procedures.steps import PlanPhase, Step
-from harness.report.plan_text import assign_phases
 from tests.support.views import healthy, names_of
 
 A, B, C, D = (f"172.18.0.{octet}" for octet in range(3, 7))
