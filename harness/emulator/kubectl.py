@@ -27,8 +27,8 @@ from harness.emulator.kube import jsonpath
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.kube.requests import JSON_PATCH, TABLE, RequestHandlers, RequestTarget, ResponseOptions
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE, Containers, NotRunning
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.interpreter import Shell, Streams, read_nothing
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 
 _VALUE_OPTIONS = (
     *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),

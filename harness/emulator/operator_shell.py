@@ -22,7 +22,6 @@ from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUI
 from harness.emulator.ovnswap_program import run_ovnswap
 from harness.emulator.script_paths import SCRIPT_ROOT, choose_script_directory, join_path
 from harness.emulator.workloads import targets_absent_application
-from harness.shell.cmdline import arguments
 from harness.shell.cmdline.normalize import split_by_target
 from harness.shell.coreutils import standard_programs
 from harness.shell.errors import MissingProgram, Unknown, UnsupportedRequest
@@ -30,6 +29,7 @@ from harness.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram
 from harness.shell.options import parse_options
 from harness.shell.tar import reject_tar
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 
 HOME, CONTAINER_DB_DIRECTORY = SCRIPT_ROOT, "/etc/ovn"
 """The directory of the script and its files, and the database directory in an ovn-central container."""
@@ -194,7 +194,7 @@ class OperatorShell(ShellHooks):
     async def _kubectl(self, call: ProgramCall) -> int:
         if call.words[:1] == ["ovnswap"]:
             return await self._ovnswap(replace(call, words=call.words[1:]))
-        parsed = [*arguments.parse_kubectl_arguments(call.words)]
+        parsed = [*parse_kubectl_arguments(call.words)]
         names = [part for part in parsed if isinstance(part, str)]
         options = {part.name: part for part in parsed if not isinstance(part, str)}
         self._record_command(call, ["kubectl", *call.words])

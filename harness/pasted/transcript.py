@@ -19,8 +19,8 @@ from enum import Enum, auto
 from harness.cluster import Database
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.cmdline.detect import parse_command_line
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 from harness.util.terminal_text import plain
 
 _STATUS_QUERY = re.compile(r"status OVN_(?:North|South)bound$")

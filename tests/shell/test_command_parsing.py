@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.shell.cmdline import bash_grammar
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 from tests.support.cli import OLD_NODE, ovnswap
 
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from fake_kube.resources import Resource
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.sandbox.bubblewrap import WRAPPER_PROGRAMS
-from harness.shell.cmdline import arguments, bash_grammar
+from harness.shell.cmdline import bash_grammar
+from harness.util.kubectl_arguments import Option, parse_kubectl_arguments
 
 if TYPE_CHECKING:
     from tree_sitter import Node
@@ -75,13 +76,13 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     ``resources`` are the resource types that the lab serves.
     """
     verb, operand, *_ = [
-        *(part for part in arguments.parse_kubectl_arguments(argv) if isinstance(part, str)),
+        *(part for part in parse_kubectl_arguments(argv) if isinstance(part, str)),
         "",
         "",
     ]
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS):
         return f"kubectl {shlex.join(argv)}: not supported by the lab"
-    if any(_is_remote_manifest(part) for part in arguments.parse_kubectl_arguments(argv)):
+    if any(_is_remote_manifest(part) for part in parse_kubectl_arguments(argv)):
         return f"kubectl {shlex.join(argv)}: the lab cannot download manifests"
     names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in resources))
     kinds = operand.partition("/")[0].split(",") if verb in _VERB_WITH_KIND_PATTERN and "=" not in operand else []
@@ -91,7 +92,7 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     )
 
 
-def _is_remote_manifest(argument: str | arguments.Option) -> bool:
+def _is_remote_manifest(argument: str | Option) -> bool:
     if isinstance(argument, str) or argument.name not in ("filename", "kustomize"):
         return False
     return "://" in argument.value or argument.value.startswith(("github.com/", "git@"))

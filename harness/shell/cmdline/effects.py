@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.cmdline.normalize import normalize_command
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 
 _HARMLESS_PROGRAMS = frozenset(
     (

@@ -8,7 +8,7 @@ of the plugin, and its pkg/ko/database.go.
 import re
 from itertools import takewhile
 
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 
 KUBECTL_PROVIDERS = "k3s", "rke2", "microk8s", "minikube"
 """The programs that provide kubectl as a subcommand."""

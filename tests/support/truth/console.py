@@ -17,9 +17,9 @@ from harness.emulator.kubectl import GAP, format_objects
 from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.errors import StepFailed
 from harness.export.commands import NODE_LABEL_TEMPLATE
-from harness.shell.cmdline import arguments
 from harness.shell.errors import Unknown
 from harness.shell.interpreter import Endless, Streams, read_nothing
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 from tests.support.fake_kube.commands import Kubectl
 from tests.support.truth.lab import Lab
 
@@ -103,7 +103,7 @@ class ExtendedShell(OperatorShell):
         self.containers.nodes.programs = programs
 
     async def _kubectl(self, call) -> int:  # noqa: PLR0912, PLR0915 - one case per command
-        parts = [*arguments.parse_kubectl_arguments(call.words)]
+        parts = [*parse_kubectl_arguments(call.words)]
         names = [part for part in parts if isinstance(part, str)]
         options = {part.name: part for part in parts if not isinstance(part, str)}
         form, lab = options["output"].value if "output" in options else "", self._lab

@@ -25,10 +25,10 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.export.commands import NODE_LABEL_TEMPLATE
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.session import ObservedExecutor
-from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.errors import Unknown
 from harness.shell.interpreter import WORK_BUDGET, Input, ProgramCall, ShellProgram, Streams
 from harness.shell.shell_builtins import true
+from harness.util.kubectl_arguments import parse_kubectl_arguments
 
 _POLL_SECONDS = 2.0
 """The simulated seconds between two observations of the cluster by the rehearsal."""
