@@ -16,6 +16,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
 from harness.procedures.custom.continuation import CannotContinue, continue_reviewed_plan, label_replacement
+from harness.procedures.custom.delayed_stops import add_delayed_stop_notes
 from harness.procedures.custom.own_steps import PendingSteps
 from harness.procedures.custom.preflight import generate_plan, recheck_stored_plan
 from harness.procedures.custom.python_procedure import ProcedureNotNamed, PythonProcedure
@@ -239,8 +240,9 @@ def build_plan(request: PlanRequest, view: ClusterView, look: FileInspector) -> 
     # The built-in procedures only count the workers, but a user's function may also iterate over them.
     view = count_omitted_pods(view) if request.function is None else list_omitted_objects(view)
     plan = _select_plan(request, view, look)
-    # A fixed plan is only simulated, and is returned unchanged.
-    return plan if plan is request.given else add_installer_notes(view, plan)
+    if plan is request.given:  # A fixed plan is only simulated, and is returned unchanged.
+        return plan
+    return add_installer_notes(view, add_delayed_stop_notes(plan, view))
 
 
 def _select_plan(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:

@@ -21,6 +21,7 @@ from harness.cluster.sizes import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.advice.search import RemedyFinder
+from harness.procedures.custom.delayed_stops import find_delayed_stops
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.rules.base import Problem
@@ -146,6 +147,14 @@ class _StoppedBeforeChange(Exception):
 
 
 @dataclass(frozen=True, slots=True)
+class _DelayedStop:
+    """The ``error`` of a user's step, which the run raises at the safe point after step ``number``."""
+
+    error: OvnswapError
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
 class Pace:
     """A simulated operator's speed. ``between`` is the pause between two steps, in seconds on the executor's clock."""
 
@@ -204,6 +213,9 @@ class Runner:
         self._has_acted = False
         self._error: Exception | None = None
         """The error that has ended the steps, if any."""
+        self._delayed_stop: _DelayedStop | None = None
+        self._is_disturbed = False
+        """Whether a guard has found that the plan's next steps are no longer safe."""
         self._database_size = 0
         self._step_in_progress: Step | None = None
         changes_members = plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
@@ -240,8 +252,16 @@ class Runner:
             self._check_for_revert(view)
 
     def _check_for_revert(self, view: ClusterView) -> None:
-        self._rollout_guard.check(view)  # The rollout comes first, because it may be about to delete the next pod.
-        self._revert_guard.check(view)
+        # The rollout comes first, because it may be about to delete the next pod.
+        self._run_guard(self._rollout_guard.check, view)
+        self._run_guard(self._revert_guard.check, view)
+
+    def _run_guard(self, check: Callable[[ClusterView], None], view: ClusterView) -> None:
+        try:
+            check(view)
+        except OvnswapError:
+            self._is_disturbed = True
+            raise
 
     def _on_action_wait(self) -> None:
         # This step polls only the workload's status, so the guards need a view of their own.
@@ -299,7 +319,7 @@ class Runner:
         """Run the steps, and then the guards that leave the cluster usable, regardless of how the steps have ended."""
         try:
             for number, step in enumerate(self._plan.steps, start=1):
-                self._run_step(number, step)
+                self._run_or_delay_stop(number, step)
                 self._rebuild_guard.check_after(step, self._outcomes[-1].installed)
                 if self._pace.between and number < len(self._plan.steps):
                     sleep_for(self._executor, self._pace.between, "the pause between two steps to end")
@@ -316,6 +336,34 @@ class Runner:
             self._guard_exit()
             raise
         self._guard_exit()
+
+    def _run_or_delay_stop(self, number: int, step: Step) -> None:
+        """Run ``step``. If a user's step fails between two safe points, raise its error at the next safe point."""
+        if self._delayed_stop is not None and isinstance(step, RunCommand):
+            # The command may rely on the step that has failed. It stays pending, so a resumed run has both in order.
+            self._report_note(f"not running {step.title!r}, because an earlier step has failed")
+            now = self._executor.now()
+            self._outcomes.append(StepOutcome(number, step, "failed", now, now))
+            return
+        try:
+            self._run_step(number, step)
+        except (StepFailed, Inconclusive) as error:
+            if (last := self._find_delayed_stop(number)) is None:
+                raise
+            self._delayed_stop = self._delayed_stop or _DelayedStop(error, last)
+            self._report_note(f"continuing to the next safe point, after step {self._plan.to_step_number(last)}")
+        if self._delayed_stop is not None and number == self._delayed_stop.number:
+            failure = self._delayed_stop.error
+            continued = f"the run continued to the safe point after step {self._plan.to_step_number(number)}"
+            failure.why = f"{failure.why}; {continued}" if failure.why else continued
+            raise failure
+
+    def _find_delayed_stop(self, number: int) -> int | None:
+        """Return the step after which the failure of step ``number`` stops the run, or None to stop immediately."""
+        has_step_failed = len(self._outcomes) == number  # Otherwise, a check before the step has stopped the run.
+        if not has_step_failed or self._is_disturbed or not self._is_guarded_change or self._first_view is None:
+            return None
+        return find_delayed_stops(self._plan, self._first_view).get(number)
 
     def _guard_exit(self) -> None:
         """End the stalls that would outlast the run, and restore the election timers.
@@ -436,7 +484,7 @@ class Runner:
         self._watched = number, step, restarts
         try:
             if self._can_stop_for_revert:
-                self._rollout_guard.check(view)
+                self._run_guard(self._rollout_guard.check, view)
             if self._is_guarded_change and not step.read_only:
                 view = self._timers.raise_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))
@@ -569,7 +617,7 @@ class Runner:
     def _check_suspension(self, view: ClusterView) -> None:
         # A repair or a recovery can stop the writes on purpose.
         if self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS:
-            self._suspension_guard.check(view)
+            self._run_guard(self._suspension_guard.check, view)
 
     def _await_completion(self, number: int, step: Step) -> None:
         started = self._executor.now()
@@ -592,6 +640,7 @@ class Runner:
                         f"split brain: {new[0]} leads a second cluster that was bootstrapped during the run",
                         "clients write to both clusters",
                     )
+                    self._is_disturbed = True
                     raise StepFailed(seen, why=why, todo=self._blocking_finding_advice())
             else:
                 step.finish(self._executor, view)

@@ -71,3 +71,16 @@ def remove_without_controller(view, name):
     return dataclasses.replace(
         plan, steps=(steps.Scale(steps.CONTROLLER, 0), *change, steps.Scale(steps.CONTROLLER, 2))
     )
+
+
+def remove_with_commands_between_kicks(view, name):
+    plan = guarded.remove(view, name)
+    second = max((index for index, step in enumerate(plan.steps) if isinstance(step, steps.Remove)), default=0)
+    commands = command("check"), command("inventory")
+    return dataclasses.replace(plan, steps=(*plan.steps[:second], *commands, *plan.steps[second:]))
+
+
+def remove_and_restart_with_kubectl(view, name):
+    plan = guarded.remove(view, name)
+    restart = steps.RunCommand("restart", ["kubectl", "rollout", "restart", "-n", view.namespace, "deploy/ovn-central"])
+    return dataclasses.replace(plan, steps=(*plan.steps, restart))

@@ -6,6 +6,7 @@ A checkpoint has no steps. It only selects steps from a plan that has the record
 import hashlib
 import json
 from dataclasses import asdict, dataclass, replace
+from itertools import count
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.procedures.custom.initial_state import InitialState
@@ -47,13 +48,17 @@ class Checkpoint:
     def serialize(self) -> str:
         return json.dumps(asdict(self), separators=(",", ":"))
 
-    def advance(self, plan: Plan, number: int, view: ClusterView) -> Checkpoint:
-        """Return the checkpoint after step ``number`` of ``plan``, which consists of the unfinished steps."""
-        if not is_in_digest(plan.steps[number - 1]):
-            return self
-        index = 0
-        while index in self.finished:
-            index += 1
+    def list_indexes(self, plan: Plan) -> dict[int, int]:
+        """Map the position of each step of ``plan``, which consists of the unfinished steps, to its index.
+
+        The steps that the digest omits have no index.
+        """
+        positions = (position for position, step in enumerate(plan.steps, start=1) if is_in_digest(step))
+        unfinished = (index for index in count() if index not in self.finished)
+        return dict(zip(positions, unfinished, strict=False))
+
+    def advance(self, index: int, view: ClusterView) -> Checkpoint:
+        """Return the checkpoint after the step with ``index``. An earlier step that has failed stays unfinished."""
         return replace(self, state=_hash_state(view), finished=(*self.finished, index))
 
     def find_obstacle(self, view: ClusterView) -> str:

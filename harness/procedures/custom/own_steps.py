@@ -96,6 +96,11 @@ def list_commands(plan: Plan) -> list[steps.RunCommand]:
     return [step for step in plan.steps if isinstance(step, steps.RunCommand)]
 
 
+def is_users_plan(plan: Plan) -> bool:
+    """Return whether a user wrote ``plan``, or has added steps to a built-in one."""
+    return is_python_procedure(plan.author) or any(step.origin or isinstance(step, RunCommand) for step in plan.steps)
+
+
 class StepsNotRun(StepFailed):
     """The run has ended, but some of the author's steps were not in its plan."""
 
@@ -170,6 +175,7 @@ class StepTracker:
         self._own = find_own_steps(plan, view)
         self._missing = earlier.match(plan, view)[1] if earlier is not None else ()
         self._checkpoint = _select_checkpoint(plan, view, earlier)
+        self._indexes = self._checkpoint.list_indexes(plan) if self._checkpoint is not None else {}
 
     @property
     def pending(self) -> PendingSteps:
@@ -182,8 +188,10 @@ class StepTracker:
             self._own.pop(number - 1, None)
         if self._checkpoint is None:
             return
-        if is_finished:
-            self._checkpoint = self._checkpoint.advance(self._plan, number, view) if view is not None else None
+        if is_finished and view is None:
+            self._checkpoint = None
+        elif is_finished and view is not None and number in self._indexes:
+            self._checkpoint = self._checkpoint.advance(self._indexes[number], view)
         elif kind == "failed" and not isinstance(self._plan.steps[number - 1], RunCommand):
             # The step would probably fail again. The cause of a failed command is outside the cluster.
             self._checkpoint = replace(self._checkpoint, has_failed=True)
@@ -204,10 +212,7 @@ def _select_checkpoint(plan: Plan, view: ClusterView, earlier: PendingSteps | No
     """Return the checkpoint with which a run of ``plan`` starts, or None if it does not run a user's reviewed plan."""
     if plan.reviewed is not None and earlier is not None and earlier.checkpoint is not None:
         return earlier.checkpoint.repeat_commands(plan.reviewed) if earlier.is_cleaned_up else earlier.checkpoint
-    is_users_plan = is_python_procedure(plan.procedure) or any(
-        step.origin or isinstance(step, RunCommand) for step in plan.steps
-    )
-    if earlier is None and is_users_plan and plan.takeover is None and not plan.refusals:
+    if earlier is None and is_users_plan(plan) and plan.takeover is None and not plan.refusals:
         return Checkpoint.start(plan, view)
     return None
 
