@@ -12,6 +12,7 @@ from typing import override
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.procedures import guarded, steps
+from harness.procedures.custom.command_effects import check_commands
 from harness.procedures.custom.own_steps import RETIREMENT_STEPS, is_independent, is_membership_step
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, Target
@@ -116,6 +117,7 @@ class MemberChange:
                 plan_steps.append(part)
         plan = replace(self._guarded, steps=tuple(plan_steps))
         _check_added_steps(plan, self._view, added)
+        plan = replace(plan, checks=(*plan.checks, *check_commands(plan, self._view)))
 
         kicks_early = any(isinstance(step, steps.Remove) for step in self._phases.get(Phase.JOIN, ()))
         if kicks_early and Phase.JOIN in added.values():

@@ -12,6 +12,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.errors import BadInput, OvnswapError, PlanStale
+from harness.procedures.custom.command_effects import check_commands
 from harness.procedures.custom.python_procedure import ProcedureError, PythonProcedure
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.conditions.non_members import is_possible_second_cluster
@@ -77,7 +78,7 @@ def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan
     updates = _find_node_ips_updates(plan)
     kicks = [index for index, step in enumerate(plan.steps) if isinstance(step, Kick | Remove)]
     kicks_first = bool(kicks) and (not updates or kicks[0] < min(updates))
-    step_checks = [*check_reserved_label(view, plan)]
+    step_checks = [*check_reserved_label(view, plan), *check_commands(plan, view)]
     for index, addresses in updates.items():
         joined = find_joined_addresses(plan.steps[:index])
         if addresses != view.node_ips and joined.isdisjoint(addresses[:1]):

@@ -41,8 +41,8 @@ class RunCommand(Step):
     step also runs when the change is aborted or rolled back. kubectl and helm reach the run's cluster. Pass
     ``use_run_cluster=False`` if the program needs your own kubeconfig, for example for another cluster.
 
-    The program can run twice, and it must not change ovn-central. Plans, journals and reports contain the arguments,
-    so pass secrets in the environment.
+    The program can run twice, and it must not change ovn-central. A plan is refused if the arguments show that kubectl
+    or helm may do so. Plans, journals and reports contain the arguments, so pass secrets in the environment.
     """
 
     name: str
