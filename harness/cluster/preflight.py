@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from typing import Any, NamedTuple
 
 from harness.errors import BadInput
@@ -22,6 +22,7 @@ ACCEPT_OPTION = "--accept-finding"
 RECENT_ERROR, FILE_NOT_VERIFIED = "recent-error", "file-not-verified"
 LOW_DISK_SPACE = "low-disk-space"
 UNKNOWN_SCRIPTS = "unknown-scripts"
+SIMULATION = "SIMULATION"
 MIN_LETTERS = 8
 """The number of letters that the text of an accepted message needs, so that it cannot match every message."""
 
@@ -228,8 +229,20 @@ class Check:
         return f"{self.todo} (run: {inline})" if inline else self.todo
 
 
+class SimulationLimit(StrEnum):
+    """A reason why a plan cannot be simulated. The operator accepts each one separately."""
+
+    DATABASE_SIZE = "database-size"
+    MEMBER_COUNT = "member-count"
+    INSTALLATION = "installation"
+    CLUSTER_STATE = "cluster-state"
+
+
 class Acceptance(NamedTuple):
-    """A value of ``--accept-finding``. ``text`` is a part of a message, a node's name or the scripts' fingerprint."""
+    """A value of ``--accept-finding``.
+
+    ``text`` is a part of a message, a node's name, the scripts' fingerprint or a :class:`SimulationLimit`.
+    """
 
     finding_id: str
     text: str
@@ -252,13 +265,16 @@ def parse_acceptance(value: str) -> Acceptance:
     """Parse ``ID:TEXT``. Raise :class:`BadInput` if the finding cannot be accepted, or the text is too general."""
     finding_id, _, text = (part.strip() for part in value.partition(":"))
     problem = f"invalid value for {ACCEPT_OPTION}: {value!r}"
-    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED, LOW_DISK_SPACE, UNKNOWN_SCRIPTS) or not text:
+    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED, LOW_DISK_SPACE, UNKNOWN_SCRIPTS, SIMULATION) or not text:
         raise BadInput(
             problem,
-            why=f"expected {RECENT_ERROR}:TEXT, {FILE_NOT_VERIFIED}:NODE, {LOW_DISK_SPACE}:NODE or "
-            f"{UNKNOWN_SCRIPTS}:FINGERPRINT",
+            why=f"expected {RECENT_ERROR}:TEXT, {FILE_NOT_VERIFIED}:NODE, {LOW_DISK_SPACE}:NODE, "
+            f"{UNKNOWN_SCRIPTS}:FINGERPRINT or {SIMULATION}:LIMIT",
             todo="for any other finding, follow the advice of ovnswap status",
         )
     if finding_id == RECENT_ERROR and not is_specific(text):
         raise BadInput(problem, why="such a short text would match other errors", todo="copy more of the message")
+    if finding_id == SIMULATION and text not in SimulationLimit:
+        why = f"expected one of {', '.join(SimulationLimit)}"
+        raise BadInput(problem, why=why, todo="copy the value from the refusal. A failed simulation cannot be accepted")
     return Acceptance(finding_id, text)

@@ -5,6 +5,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
+from harness.cluster.preflight import SimulationLimit
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, WaitTimeout
 from harness.executor import LabExecutor
@@ -19,6 +20,10 @@ lazy from harness.executors.sim.executor import SimulatedExecutor
 class CannotSimulate(Exception):
     """The simulator cannot reproduce the cluster. The message gives the reason."""
 
+    def __init__(self, limit: SimulationLimit, reason: str) -> None:
+        super().__init__(reason)
+        self.limit = limit
+
 
 @contextmanager
 def open_cluster_copy(plan: Plan, view: ClusterView) -> Iterator[LabExecutor]:
@@ -31,20 +36,24 @@ def open_cluster_copy(plan: Plan, view: ClusterView) -> Iterator[LabExecutor]:
         lab = SimulatedExecutor(spec, Tape(seed=None))
         apply_initial_faults(lab, spec)
     except (OvnswapError, WaitTimeout) as error:
-        raise CannotSimulate(error.seen if isinstance(error, OvnswapError) else str(error)) from error
+        reason = error.seen if isinstance(error, OvnswapError) else str(error)
+        raise CannotSimulate(SimulationLimit.INSTALLATION, reason) from error
     with closing(lab):
         actual, simulated = _describe_state(view), _describe_state(lab.view())
         if differences := [name for name, value in actual.items() if simulated[name] != value]:
-            raise CannotSimulate(f"the simulator cannot reproduce this cluster's {' and '.join(differences)}")
+            reason = f"the simulator cannot reproduce this cluster's {' and '.join(differences)}"
+            raise CannotSimulate(SimulationLimit.CLUSTER_STATE, reason)
         yield lab
 
 
 def _build_spec(plan: Plan, view: ClusterView) -> ClusterSpec:
     """Return a lab with the members of ``view`` and every other node that the plan names."""
     if (spec := build_matching_spec(plan, view)) is None:
-        raise CannotSimulate(f"the simulator supports 1 to {MAX_SIMULATED_MEMBERS} members")
+        reason = f"the simulator supports 1 to {MAX_SIMULATED_MEMBERS} members"
+        raise CannotSimulate(SimulationLimit.MEMBER_COUNT, reason)
     if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
-        raise CannotSimulate(f"the simulator supports database files of up to {MAX_SIMULATED_MIB} MiB")
+        reason = f"the simulator supports database files of up to {MAX_SIMULATED_MIB} MiB"
+        raise CannotSimulate(SimulationLimit.DATABASE_SIZE, reason)
     named = {getattr(step, "node", "") for step in plan.steps}.difference(spec.node_names())
     others = tuple((node.name, node.address) for node in view.nodes if node.name in named)
     return replace(

@@ -11,7 +11,7 @@ from ci.pinned import V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.cli.options.procedure import bind_procedure
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, NodeFiles
-from harness.cluster.preflight import OK, REFUSED, WARN
+from harness.cluster.preflight import OK, REFUSED, WARN, Acceptance
 from harness.errors import ExitCode, PlanStale
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
@@ -96,7 +96,8 @@ def test_simulation_alone_refuses_quorum_loss(view: ClusterView, monkeypatch: py
 
 
 def test_step_that_ends_without_quorum_is_not_accepted_without_simulation(view: ClusterView) -> None:
-    unknown_release = replace(view, versions=replace(view.versions, kube_ovn="v1.99.0"))
+    accepted = (Acceptance("SIMULATION", "installation"),)
+    unknown_release = replace(view, versions=replace(view.versions, kube_ovn="v1.99.0"), accepted=accepted)
     plan = decide(make_request(f"{MODULE}:remove_and_scale_to_zero", accept_stall=True), unknown_release)
     assert find_ids(plan, REFUSED) == {"Q-PLAN"}
     assert "SIMULATION" in find_ids(plan, WARN)
@@ -184,14 +185,19 @@ def test_simulation_skips_client_that_simulator_lacks(view: ClusterView) -> None
     assert "SIMULATION" in find_ids(plan, OK)
 
 
-def test_partially_applied_change_is_reported_as_not_simulated() -> None:
+def test_own_plan_for_partially_applied_change_needs_acceptance_unless_it_resumes() -> None:
     with closing(create_cluster("sim", ClusterSpec(versions=V1_17_6))) as lab:
         lab.pause(CENTRAL)
         lab.label_node(OLD, lab.view().label[0], None)
         lab.sleep(5)
-        plan = decide(make_request(f"{EXAMPLE}:remove"), lab.view())
+        partial = lab.view()
+    request = make_request(f"{EXAMPLE}:remove")
+
+    assert find_ids(decide(request, partial), REFUSED) == {"SIMULATION"}
+    plan = decide(request, replace(partial, accepted=(Acceptance("SIMULATION", "cluster-state"),)))
     assert not plan.refusals
     assert "SIMULATION" in find_ids(plan, WARN)
+    assert not decide(request, partial, has_started=True).refusals
 
 
 # -- Commands ----------------------------------------------------------------------------------------------------------
@@ -235,6 +241,9 @@ def test_check_simulates_cluster_from_pasted_output() -> None:
 
 
 def test_check_says_in_its_verdict_that_release_was_not_simulated() -> None:
-    result = ovnswap("check", f"{EXAMPLE}:remove", SECOND, *PASTED, "--kube-ovn", "v1.99.0")
+    command = "check", f"{EXAMPLE}:remove", SECOND, *PASTED, "--kube-ovn", "v1.99.0"
+    assert ovnswap(*command).exit_code == ExitCode.REFUSED
+
+    result = ovnswap(*command, "--accept-finding", "SIMULATION:installation")
     assert result.exit_code == ExitCode.OK
     assert "not simulated" in result.stdout.splitlines()[0]

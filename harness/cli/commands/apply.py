@@ -1,6 +1,7 @@
 """``ovnswap apply``: run a plan, show its progress and verify the final state."""
 
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 
 import click
@@ -98,7 +99,7 @@ def _apply(
                 current_plan = replan(
                     request,
                     plan,
-                    executor.view(),
+                    replace(executor.view(), accepted=parsed_options.accepted),
                     executor.files,
                     in_lab=True,
                     pace=parsed_options.pace,

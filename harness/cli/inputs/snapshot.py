@@ -101,7 +101,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
 
     with new_cluster.open_lab(source) as lab:
-        view = add_port_probes(lab, lab.view())
+        view = replace(add_port_probes(lab, lab.view()), accepted=source.options.accepted)
         files = {node.name: lab.files(node.name) for node in view.nodes}
         return ClusterSnapshot(view, source.describe(), files, example=source.unnamed)
 

@@ -330,7 +330,7 @@ accept_option = shared_option(
     multiple=True,
     callback=_parse,
     help="Accept a risk: recent-error:TEXT for errors that contain TEXT, file-not-verified:NODE, "
-    "low-disk-space:NODE or unknown-scripts:FINGERPRINT. Repeatable.",
+    "low-disk-space:NODE, unknown-scripts:FINGERPRINT or SIMULATION:LIMIT. Repeatable.",
 )
 
 

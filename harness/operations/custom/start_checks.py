@@ -12,8 +12,9 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster.database_copy import FileInspector
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, SIMULATION, WARN, Acceptance, Check, SimulationLimit
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
+from harness.cluster.sizes import database_sizes
 from harness.errors import Interrupted, WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants.liveness import MAX_STALL_SECONDS, WriteOutage
@@ -22,7 +23,6 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.validation import (
     FILES_KEPT,
     QUORUM_FORECAST,
-    SIMULATION,
     STALL,
     STEP_ADDRESS,
     check_quorum_forecast,
@@ -64,8 +64,11 @@ def add_start_checks(
         unsaved = replace(request, saved=None)
         is_edited = request.saved is not None and plan.digest != build_plan(unsaved, view, inspect_files).digest
         if plan.verb not in MEMBERSHIP_VERBS:
-            warning = _warn_not_simulated(f"the simulation cannot reproduce the damage that {plan.verb} starts from")
-            return replace(plan, checks=(*plan.checks, warning)) if is_edited else plan
+            if not is_edited:
+                return plan
+            reason = f"the simulation cannot reproduce the damage that {plan.verb} starts from"
+            check = _check_not_simulated(CannotSimulate(SimulationLimit.CLUSTER_STATE, reason), view)
+            return replace(plan, checks=(*plan.checks, _downgrade_to_warning(check) if has_started else check))
         if plan.procedure == ProcedureName.GUARDED:
             if not is_edited:
                 return plan if has_started else _add_stall_check(plan, view, pace, max_stall)
@@ -82,9 +85,11 @@ def add_start_checks(
     if not all(_is_decided_by_simulation(request, check) for check in checks if check.verdict == REFUSED):
         return replace(plan, checks=tuple(checks))
     allowed = replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
-    simulation = _check_simulation(request, allowed, view, pace, max_stall)
-    was_simulated = (simulation.id, simulation.verdict) != (SIMULATION, WARN)
-    return replace(plan, checks=(*(allowed.checks if was_simulated else checks), simulation))
+    try:
+        result = simulate_plan(allowed, view, pace, max_stall)
+    except CannotSimulate as error:
+        return replace(plan, checks=(*checks, _check_not_simulated(error, view)))
+    return replace(plan, checks=(*allowed.checks, _check_simulation(request, result)))
 
 
 def _add_stall_check(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None) -> Plan:
@@ -92,10 +97,17 @@ def _add_stall_check(plan: Plan, view: ClusterView, pace: Pace, max_stall: float
 
     The planner has already checked everything else against the real cluster, which is more exact than its copy.
     """
-    with suppress(CannotSimulate):
-        result = None if plan.refusals else simulate_plan(plan, view, pace, max_stall)
-        if result is not None and result.outage is not None and result.outage.lost_quorum_at is None:
-            return replace(plan, checks=(*plan.checks, _refuse_stall(result.outage, result.longest_stall)))
+    if plan.refusals:
+        return plan
+    try:
+        result = simulate_plan(plan, view, pace, max_stall)
+    except CannotSimulate as error:
+        # Such a plan finishes a partially applied change, as a resumed run does. Only a large database could stall it.
+        if error.limit is SimulationLimit.CLUSTER_STATE and database_sizes(view) is None:
+            return plan
+        return replace(plan, checks=(*plan.checks, _check_not_simulated(error, view)))
+    if result.outage is not None and result.outage.lost_quorum_at is None:
+        return replace(plan, checks=(*plan.checks, _refuse_stall(result.outage, result.longest_stall)))
     return plan
 
 
@@ -149,13 +161,7 @@ def _check_forecast(request: PlanRequest, plan: Plan, view: ClusterView) -> Iter
         yield Check(QUORUM_FORECAST, OK, "nb and sb are forecast to keep quorum at every step")
 
 
-def _check_simulation(
-    request: PlanRequest, plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None
-) -> Check:
-    try:
-        result = simulate_plan(plan, view, pace, max_stall)
-    except CannotSimulate as error:
-        return _warn_not_simulated(str(error))
+def _check_simulation(request: PlanRequest, result: SimulationResult) -> Check:
     if result.failure:
         why = result.quorum_loss or "no fault was injected, so a real run would probably fail too"
         return Check(SIMULATION, REFUSED, f"the simulation failed {result.failure}", why, _suggest_fix(request))
@@ -172,8 +178,14 @@ def _check_simulation(
     return replace(refusal, todo=f"{_suggest_fix(request)}; {refusal.todo}")
 
 
-def _warn_not_simulated(reason: str) -> Check:
-    return Check(SIMULATION, WARN, "the steps were not simulated", reason, "review them, or use the guarded procedure")
+def _check_not_simulated(error: CannotSimulate, view: ClusterView) -> Check:
+    """Refuse steps that could not be simulated, unless the operator has accepted the reason."""
+    acceptance = Acceptance(SIMULATION, error.limit.value)
+    if acceptance in view.accepted:
+        return Check(SIMULATION, WARN, f"the steps were not simulated (accepted with {acceptance.option})", str(error))
+    why = f"{error}, so the steps may fail or stall writes for an unknown time"
+    todo = f"review the steps and choose a maintenance window, then add {acceptance.option}"
+    return Check(SIMULATION, REFUSED, "the steps were not simulated", why, todo)
 
 
 def _suggest_fix(request: PlanRequest, *, is_temporary: bool = False) -> str:
