@@ -15,6 +15,7 @@ from harness.cluster.evidence import Certificate, ChainCheck, Evidence, PodLog, 
 from harness.cluster.file_states import FileProblem, FileSource, FileState
 from harness.cluster.kube_ovn_releases import DEFAULT_KUBERNETES
 from harness.cluster.log_lines import Message
+from harness.cluster.northd_report import NorthdReport
 from harness.cluster.preflight import Acceptance
 from harness.cluster.run_record import RunRecord
 from harness.cluster.script_recognition import ClusterScripts
@@ -538,6 +539,7 @@ class ClusterView:
         versions: The releases of Kubernetes, Kube-OVN and OVS.
         unknown: The facts that the input did not provide. Their fields hold defaults, which may be wrong.
         northd_probe_ms: The probe interval of ovn-northd in NB_Global, or None if it is not set or was not read.
+        northd: The status of the ovn-northd instances, or None if they were not queried.
         remarks: The lines of pasted input that are unknown or that may have changed the cluster.
         backups: The backups that recorded runs have created, newest first.
         logs: The ovn-central logs that were read, to explain why no server responds.
@@ -570,6 +572,7 @@ class ClusterView:
     versions: Versions = UNKNOWN_VERSIONS
     unknown: frozenset[Fact] = frozenset()
     northd_probe_ms: int | None = field(default=None, repr=False, compare=False, kw_only=True)
+    northd: NorthdReport | None = field(default=None, repr=False, compare=False, kw_only=True)
     remarks: tuple[Remark, ...] = ()
     backups: tuple[DatabaseCopy, ...] = ()
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)

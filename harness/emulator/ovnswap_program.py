@@ -14,6 +14,7 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.emulator.change_log import ChangeLog
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
+from harness.procedures.diagnosis.northd_query import add_northd_report
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules.client_ports import add_port_probes
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
@@ -206,6 +207,7 @@ def _require_kube_backend(backend: str) -> None:
 
 def _build_report(changes: ChangeLog) -> StatusReport:
     view = add_port_probes(changes.cluster, changes.cluster.view())
+    view = add_northd_report(changes.cluster, view)
     files = {node.name: changes.cluster.files(node.name) for node in view.nodes}
     change = None
     if (request := changes.stopped_request) is not None:

@@ -23,6 +23,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import CATALOGUE, Grade
 from harness.invariants.actions import OPERATOR, OperatorAction
 from harness.invariants.base import Violation
+from harness.procedures.diagnosis.northd_query import add_northd_report
 from harness.procedures.plan import Plan
 from harness.procedures.rules.client_ports import add_port_probes
 from harness.report.status import IncompleteChange, build_status_report
@@ -171,7 +172,7 @@ class PracticeSession:
             view = self._monitored.view()
             # On real servers, each blocked port would freeze the lab until its connection times out.
             if self._cluster.name == "sim":
-                view = add_port_probes(self._cluster, view)
+                view = add_northd_report(self._cluster, add_port_probes(self._cluster, view))
         files = {node.name: self._cluster.files(node.name) for node in view.nodes}
         view = with_missing_files(view, find_members_without_file(view, files))
         history = self._client.history()

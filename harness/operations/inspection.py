@@ -30,6 +30,7 @@ from harness.cluster.tls import is_tls_enabled
 from harness.errors import OvnswapError
 from harness.operations import connection
 from harness.operations.verify.ports import describe_empty_nb
+from harness.procedures.diagnosis.northd_query import await_northd_report
 from harness.procedures.rules.client_ports import probe_members
 
 if TYPE_CHECKING:
@@ -84,9 +85,11 @@ def add_evidence(
 ) -> ClusterView:
     """Return ``view`` with the abnormal messages of its ovn-central pods, their certificates and client ports.
 
+    The result also has the status of ovn-northd.
+
     If ``has_started`` is set, errors count as warnings. The fault that stopped a run has usually left errors in the
-    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb. The runner
-    checks the client ports where such a run needs them. ``accepted`` is stored in the view.
+    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb or an inactive
+    ovn-northd. The runner checks the client ports where such a run needs them. ``accepted`` is stored in the view.
     """
     responding = {node for database in DATABASES for node, _ in view.statuses(database)}
     running = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node in responding]
@@ -107,7 +110,7 @@ def add_evidence(
         for output in outputs
     )
     return replace(
-        view,
+        view if has_started else await_northd_report(executor, view),
         accepted=accepted,
         symptoms=view.symptoms if has_started else (*view.symptoms, *_query_ports(executor, view)),
         logs=tuple(logs),

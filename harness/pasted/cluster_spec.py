@@ -48,6 +48,7 @@ from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.pasted.truncation import trim_truncated
 from harness.procedures.diagnosis import stray_servers
+from harness.procedures.diagnosis.conditions.new_pods import CHANGE_ALLOWED_IDS
 from harness.procedures.diagnosis.conditions.pasted_input import describe_truncation
 from harness.procedures.diagnosis.conditions.quorum import detect_unqueried_leader
 from harness.procedures.plan import ClusterFingerprint
@@ -450,6 +451,8 @@ def _list_problems(report: StatusReport) -> list[Check]:
     problems = [finding for finding in report.findings if finding.verdict == REFUSED]
     # The output of a healthy follower has this finding, which concerns the input and not the cluster.
     problems = [problem for problem in problems if problem.id != detect_unqueried_leader.id]
+    # A plan repeats these findings as warnings, and does not depend on them.
+    problems = [problem for problem in problems if problem.id not in CHANGE_ALLOWED_IDS]
     if report.change is not None:
         problems.append(Check(INCOMPLETE_CHANGE, REFUSED, report.change.seen))
     return problems

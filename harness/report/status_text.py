@@ -11,6 +11,7 @@ from harness.cluster import Database, NodeFiles
 from harness.cluster.preflight import OK, RECENT_ERROR, REFUSED, UNKNOWN_CAUSE, WARN, Check
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
+from harness.procedures.diagnosis.conditions.new_pods import CHANGE_ALLOWED_IDS, NORTHD
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
 from harness.procedures.plan import API_VERSION, Task, serialize_tasks
 from harness.report import json_data
@@ -36,6 +37,8 @@ _GO_CONDITIONS = {
     **dict.fromkeys((POSSIBLE_ERROR, RECENT_ERROR, "northd-failure"), "if the reported errors are harmless"),
     LOGS_NOT_READ: "if the server logs show no fault",
     CERTIFICATE_UNKNOWN: "if the TLS certificates are valid",
+    NORTHD: "if an ovn-northd is active",
+    **dict.fromkeys(CHANGE_ALLOWED_IDS, "if you accept that new pods get no network now"),
 }
 """The warnings that make the verdict GO conditional, as finding ID -> condition."""
 STATE_LABELS = {"silent": "unresponsive", "outside": "not a member"}

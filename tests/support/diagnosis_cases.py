@@ -35,6 +35,7 @@ from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.script_recognition import recognize_scripts
 from harness.cluster.status_precedence import RESTARTED_EMPTY
 from harness.cluster.workload_fields import read_workload_settings
+from harness.procedures.diagnosis.northd_query import parse_responses
 from harness.procedures.diagnosis.unread_files import give_up_copy
 from tests.support.views import Cluster, central_pod, healthy, names_of, server_id
 
@@ -90,6 +91,11 @@ def with_certificate(seconds_left: float) -> Situation:
 
 def with_symptom(kind: SymptomKind, cluster: Cluster | None = None) -> Situation:
     return replace((cluster or healthy(3)).view(), symptoms=(Symptom(kind, "log.txt, line 2", "a line", C, "sb"),)), {}
+
+
+def with_northd(*states: str) -> Situation:
+    responses = {node: f"Status: {state}" for node, state in zip((A, B, C), states, strict=True)}
+    return replace(healthy(3).view(), northd=parse_responses(responses)), {}
 
 
 def with_disk(*, free_mib: int | None) -> Situation:
@@ -491,6 +497,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "not-in-node-ips": lambda: situation(with_stray_pod(healthy(3, 1))),
     "no-connection": lambda: situation(unlinked(healthy(3), B, C)),
     "no-northd": lambda: situation(with_pod_node_ips(healthy(3), THREE[:21], THREE[:21], THREE[11:])),
+    "NORTHD": lambda: with_northd("paused", "paused", "paused"),
     "file-check-failed": lambda: with_rejected_file(C),
     "second-network": lambda: with_symptom(SymptomKind.SECOND_NETWORK, unsupported_cluster()),
     "certificate-expired": lambda: with_certificate(-5),
@@ -517,6 +524,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "storage-not-asked": lambda: (without_storage_status(healthy(3)), {}),
     "client-cannot-connect": lambda: situation(healthy(3).set_env("kube-ovn-controller", "OVN_DB_IPS", THREE[11:])),
     "DRIFT": lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3")),
+    "ovs-stopped": lambda: situation(healthy(3).put_workload("ovs-ovn", ready=0)),
     "controller-stopped": lambda: situation(healthy(3).put_workload("kube-ovn-controller", replicas=0)),
     "unread-file": lambda: unreadable(FileState.UNREAD),
     "FILES": lambda: with_leftover_files(("ovnnb_db.hdr",)),
@@ -644,6 +652,8 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
         "DRIFT",
     ),
     "DRIFT": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
+    "NORTHD": (lambda: with_northd("paused", "standby", "active"), ""),
+    "ovs-stopped": (lambda: situation(healthy(3).put_workload("ovs-ovn", ready=1)), ""),
     "controller-stopped": (lambda: situation(healthy(3).put_workload("kube-ovn-controller", replicas=1)), ""),
     "unread-file": (lambda: unreadable(FileState.DEFERRED), ""),
     "FILES": (lambda: with_leftover_files(("ovnnb_local_config.db",)), ""),

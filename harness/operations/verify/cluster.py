@@ -3,30 +3,28 @@
 The result states whether the client ports and the database files of all members were checked. A server runs from
 memory, so it looks healthy until it has to start from a damaged file.
 
-An ovn-northd must also be active. Without one, no change in nb reaches sb, so new pods get no network.
+A new pod must also be able to get a network (:mod:`harness.cluster.pod_network`).
 """
 
 import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.client_port_probes import PortState
 from harness.cluster.evidence import SymptomKind
 from harness.cluster.file_checks import get_file_damage
-from harness.cluster.northd import ACTIVE_STATUS, STATUS_PREFIX
-from harness.cluster.preflight import FILE_NOT_VERIFIED, OK, REFUSED, Acceptance, Check
-from harness.executor import Reply
+from harness.cluster.preflight import FILE_NOT_VERIFIED, OK, Acceptance, Check
 from harness.operations.inspection import inspect_cluster
 from harness.operations.verify.last_run import check_last_run, find_recorded_change
 from harness.operations.verify.not_checked import list_unanswered, mark_failed_queries, report_not_checked
 from harness.operations.verify.ports import verify_ports
 from harness.procedures.advice.search import diagnose
-from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.conditions.logged_faults import LOGS_NOT_READ
+from harness.procedures.diagnosis.conditions.new_pods import NORTHD
+from harness.procedures.diagnosis.northd_query import await_northd_report
 from harness.report.status import build_status_report
 from harness.util.phrases import count_noun, join_names
-from harness.util.quoting import clean
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -42,20 +40,15 @@ _OUT_OF_MEMORY = re.compile(r"memory exhausted|out of memory|cannot allocate mem
 
 CLIENT_PORTS = "CLIENT-PORTS"
 
-NORTHD = "NORTHD"
-
-RECHECK_SECONDS, POLL_SECONDS = 30.0, 5.0
-"""After an election of sb, no instance is active until one has reconnected, with a back-off of up to 8 s."""
-
-_PAUSED = "Status: paused"
-
 
 def verify_cluster(executor: KubernetesExecutor, accepted: tuple[Acceptance, ...], *, canary: bool) -> list[Check]:
     """Return the checks of the run records, the findings, and the checks of the files, the ports and ovn-northd."""
     view, files = inspect_cluster(executor, accepted)
     change = find_recorded_change(executor, view)
     # These checks query the leaders and pods in the view, so they come before the file check, which can take minutes.
-    service_checks = [*report_client_ports(view), *_check_ports(executor, view), verify_northd(view, executor)]
+    if view.northd is not None and view.northd.active_node is None and view.northd.unknown_nodes:
+        view = await_northd_report(executor, view, retries_failures=True)
+    service_checks = [*report_client_ports(view), *_check_ports(executor, view), *report_northd(view)]
     if change is not None and change.live and not change.is_reservation:
         file_checks = [report_skipped_files()]
     else:
@@ -64,7 +57,8 @@ def verify_cluster(executor: KubernetesExecutor, accepted: tuple[Acceptance, ...
         if change is not None and view != unchecked:  # A damaged file must be fixed before the run can resume.
             change = find_recorded_change(executor, view)
     findings = diagnose(view, files) if change is None else build_status_report(view, files, change).findings
-    checks = [*check_last_run(view, change), *map(_mark_unread_logs, findings), *file_checks, *service_checks]
+    marked = [_mark_unanswered(view, finding) for finding in findings]
+    checks = [*check_last_run(view, change), *marked, *file_checks, *service_checks]
     if canary:
         from harness.executors.kube.canary import run_canary  # This imports the optional kubernetes package.
 
@@ -100,8 +94,10 @@ def _count_attempts(executor: KubernetesExecutor) -> Iterator[int]:
         yield retry
 
 
-def _mark_unread_logs(finding: Check) -> Check:
-    """Mark the finding about logs that could not be read. That query has already been retried."""
+def _mark_unanswered(view: ClusterView, finding: Check) -> Check:
+    """Mark the finding if the logs or the status of ovn-northd could not be read. Those queries have been retried."""
+    if finding.id == NORTHD and view.northd is not None and view.northd.unknown_nodes:
+        return mark_failed_queries(finding, [view.northd.responses[node] for node in view.northd.unknown_nodes])
     return mark_failed_queries(finding, finding.evidence) if finding.id == LOGS_NOT_READ else finding
 
 
@@ -166,36 +162,9 @@ def report_client_ports(view: ClusterView) -> list[Check]:
     return [Check(CLIENT_PORTS, OK, f"{count_noun(len(members), 'member')} accept connections from each other's pods")]
 
 
-def verify_northd(view: ClusterView, executor: KubernetesExecutor) -> Check:
-    """Query every instance until one is active, for at most :data:`RECHECK_SECONDS`."""
-    nodes = sorted({pod.node for pod in view.pods_of(CENTRAL) if pod.active and pod.node})
-    if not nodes or any(view.leader(database) is None for database in DATABASES):
-        return report_not_checked(NORTHD, "ovn-northd", "it cannot be active while a database has no leader")
-    deadline = executor.now() + RECHECK_SECONDS
-    while True:
-        replies = {}
-        for node in nodes:
-            replies[node] = executor.control_northd(node, "status")
-            if ACTIVE_STATUS in replies[node].text:
-                return Check(NORTHD, OK, f"ovn-northd is active on {node}")
-        if executor.now() >= deadline:
-            return _report_inactive(view, replies)
-        executor.sleep(POLL_SECONDS)
-
-
-def _report_inactive(view: ClusterView, replies: dict[str, Reply]) -> Check:
-    # The active instance does not respond while it recomputes a large sb.
-    if unknown := [node for node, reply in replies.items() if STATUS_PREFIX not in reply.text]:
-        error = clean(replies[unknown[0]].text[:200]) or "no response"
-        why = f"no other instance is active, and the query failed on {join_names(unknown)}: {error}"
-        todo = "rerun this command, because the instance may be busy; ovnswap verify --canary shows whether it works"
-        check = report_not_checked(NORTHD, "ovn-northd", why, todo)
-        return mark_failed_queries(check, [replies[node].text for node in unknown])
-    why = "no change in nb reaches sb, so new pods get no network"
-    if paused := [node for node, reply in replies.items() if _PAUSED in reply.text]:
-        commands = tuple(advice_commands.in_pod(view, node, "ovn-appctl -t ovn-northd resume") for node in paused)
-        seen = f"no ovn-northd is active, and it is paused on {join_names(paused)}"
-        return Check(NORTHD, REFUSED, seen, why, "resume it", commands)
-    commands = tuple(advice_commands.in_pod(view, node, "tail /var/log/ovn/ovn-northd.log") for node in replies)
-    todo = "check in the logs why no instance reaches the leader of sb (ovnswap explain no-northd)"
-    return Check(NORTHD, REFUSED, "no ovn-northd is active: all instances are on standby", why, todo, commands)
+def report_northd(view: ClusterView) -> list[Check]:
+    """Summarize the status of ovn-northd in ``view``. Its finding reports that no instance is known to be active."""
+    if view.northd is None:
+        return [report_not_checked(NORTHD, "ovn-northd", "it cannot be active while a database has no leader")]
+    node = view.northd.active_node
+    return [] if node is None else [Check(NORTHD, OK, f"ovn-northd is active on {node}")]

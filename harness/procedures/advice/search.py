@@ -46,7 +46,7 @@ from harness.procedures.advice.direct_fixes import DirectFixes
 from harness.procedures.advice.remedy import Remedy, describe_impasse, request_output
 from harness.procedures.advice.returning_members import compact_before_start, pause_before_start
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.diagnosis.conditions import access, pasted_input
+from harness.procedures.diagnosis.conditions import access, new_pods, pasted_input
 from harness.procedures.diagnosis.conditions.access import advise_kubelet_restart, find_voter_without_kubelet
 from harness.procedures.diagnosis.conditions.clients import CLIENT_CANNOT_CONNECT
 from harness.procedures.diagnosis.conditions.reverted_change import advise_on_reverted_change
@@ -80,6 +80,8 @@ def needs_remedy(check: Check) -> bool:
     """Return whether ``check`` needs a suggested fix. Warnings other than DRIFT already include their own."""
     if check.advice is Advice.NONE:
         return False
+    if check.id in (new_pods.NORTHD, *new_pods.CHANGE_ALLOWED_IDS):
+        return False  # New pods must not wait until a plan or an unfinished run has ended.
     return check.verdict == REFUSED or check.id == "DRIFT"
 
 

@@ -10,7 +10,16 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.procedures import diagnosis
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import clients, non_members, pasted_input, quorum, size, symptoms, tls
+from harness.procedures.diagnosis.conditions import (
+    clients,
+    new_pods,
+    non_members,
+    pasted_input,
+    quorum,
+    size,
+    symptoms,
+    tls,
+)
 from harness.procedures.diagnosis.conditions.logged_faults import detect_plan_warnings
 from harness.procedures.diagnosis.releases import (
     check_leader_lookup,
@@ -79,6 +88,7 @@ def validate_plan(
     checks += pasted_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
     checks += clients.detect_unchecked_ports.detect(view)
+    checks += new_pods.detect_warnings(view)
     checks += size.detect_warnings(view)
     checks += detect_unfinished_upgrade.detect(view)
     checks += detect_plan_warnings(view, [finding.check for finding in findings])

@@ -36,6 +36,7 @@ from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions.clients import CLIENT_CANNOT_CONNECT
+from harness.procedures.diagnosis.conditions.new_pods import CHANGE_ALLOWED_IDS
 from harness.procedures.diagnosis.conditions.symptoms import file_check_failed
 from harness.procedures.stop.deletion_files import EvidenceReader, check_files_before_deletion
 from harness.util.phrases import join_names
@@ -148,6 +149,8 @@ def check_stop(
             checks.append(_as_refusal(finding))
         elif finding.verdict != REFUSED:
             checks.append(finding)
+        elif finding.id in CHANGE_ALLOWED_IDS:
+            checks.append(replace(finding, verdict=WARN))
         elif finding.hosts and (staying | down).issuperset(finding.hosts) and not finding.forbids_all:
             unreliable.update(finding.hosts)
             checks.append(_as_warning(finding))

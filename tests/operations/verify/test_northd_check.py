@@ -10,7 +10,8 @@ from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations.verify import cluster
+from harness.procedures.diagnosis.conditions.new_pods import detect_inactive_northd
+from harness.procedures.diagnosis.northd_query import await_northd_report
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
@@ -29,9 +30,7 @@ def test_check_fails_while_every_instance_is_paused(real_ovsdb, tmp_path, monkey
             view = executor.view()
             for node in lab.cluster.spec.node_names():
                 assert lab.cluster.control_northd(node, "pause").ok
-            with monkeypatch.context() as patch:
-                patch.setattr(cluster, "RECHECK_SECONDS", 0.0)
-                check = cluster.verify_northd(view, executor)
+            (check,) = detect_inactive_northd.detect(await_northd_report(executor, view))
             assert check.verdict == "refused", check
             lab.type(check.commands[0])
-            assert cluster.verify_northd(view, executor).verdict == "ok"
+            assert await_northd_report(executor, view).northd.active_node is not None

@@ -61,8 +61,9 @@ def test_status_reports_stopped_and_deleted_controller(
         file = tmp_path / "cluster.txt"
         file.write_text(environment.capture_output())
         result = environment.run_cli("status", *([str(file)] if source == "file" else []), "-o", "json", "--exit-code")
-        assert result.code == ExitCode.OK, result.out + result.err
-        return [finding for finding in json.loads(result.out)["findings"] if finding["id"] == FINDING]
+        findings = [finding for finding in json.loads(result.out)["findings"] if finding["id"] == FINDING]
+        assert result.code == (ExitCode.REFUSED if findings else ExitCode.OK), result.out + result.err
+        return findings
 
     assert not read_findings()
     run_printed(environment.lab, f"kubectl scale {DEPLOYMENT} --replicas=0", "sleep 60")

@@ -1,13 +1,11 @@
 """Conditions for clients that cannot use the databases, although Raft may be healthy.
 
-A client's OVN_DB_IPS can lack the servers that it needs, a member's client port can be blocked, or kube-ovn-controller
-may not run.
+A client's OVN_DB_IPS can lack the servers that it needs, or a member's client port can be blocked.
 """
 
 from collections.abc import Iterator
 
 from harness.cluster import (
-    CENTRAL,
     DATABASES,
     ClusterView,
     Database,
@@ -18,9 +16,7 @@ from harness.cluster import (
     health,
 )
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.client_lists import is_write_client
 from harness.cluster.client_port_probes import PortState
-from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import Advice, Check
 from harness.procedures.diagnosis.advice_commands import format_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -29,8 +25,6 @@ from harness.util.phrases import join_names
 from harness.util.quoting import word
 
 CLIENT_CANNOT_CONNECT = "client-cannot-connect"
-
-_EFFECT = "new pods get no network until it runs"
 
 
 @condition(CLIENT_CANNOT_CONNECT, suppressed_ids=("DRIFT",), has_plan_check=True)
@@ -106,44 +100,3 @@ def detect_unchecked_ports(view: ClusterView, files: Files) -> Iterator[Check]:
         unknown = (probe for probe in view.port_probes if probe.state is PortState.UNKNOWN)
         evidence = dict.fromkeys(f"port check from {view.name_at(probe.source)}: {probe.error}" for probe in unknown)
         yield Observation(seen, why, client_ports.MANUAL_CHECK, evidence=tuple(evidence))
-
-
-@condition("controller-stopped", blocks_plans=False)
-def detect_stopped_controller(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report a controller that is deleted, is scaled to zero or has no Ready pod.
-
-    This finding does not block plans, because a maintenance may stop the controller on purpose.
-    """
-    controller, namespace = view.workload(CONTROLLER), word(view.namespace)
-    if controller is None:
-        if _is_deleted(view):
-            seen = f"deployment/{CONTROLLER} not found among the clients of {CENTRAL}"
-            todo = "re-create it with the installer of Kube-OVN, using the current members"
-            evidence = (f"workloads: {', '.join(workload.ref for workload in view.workloads)}",)
-            yield Observation(seen, _EFFECT, todo, (), evidence)
-        return
-    evidence = (f"{controller.ref}: {controller.ready} of {controller.replicas} replicas are Ready",)
-    # Without a Deployment in the input, the replica count is only known if a table has replaced the assumed one.
-    is_count_known = view.knows(Fact.CLIENTS) or controller.replicas != controller.current
-    if controller.replicas == 0 and is_count_known:
-        # Kube-OVN's installers run one replica for each member.
-        scale = f"kubectl scale {controller.ref} -n {namespace} --replicas={max(len(view.node_ips), 1)}"
-        todo = "scale it up, unless a maintenance that is still running has stopped it"
-        yield Observation(f"{controller.ref} is scaled to 0", _EFFECT, todo, (scale,), evidence)
-    elif _has_no_ready_pod(controller) and all(view.leader(database) for database in DATABASES):
-        # The controller cannot start without both leaders, so an outage is reported only by its own finding.
-        describe = f"kubectl describe pod -n {namespace} -l app={word(controller.app)}"
-        todo = "check why its pods do not start"
-        yield Observation(f"{controller.ref} has no Ready pod", _EFFECT, todo, (describe,), evidence)
-
-
-def _is_deleted(view: ClusterView) -> bool:
-    """Return whether the cluster runs ovs-ovn without any write client. With ``controlPlaneOnly``, it runs neither."""
-    clients = [workload for workload in view.workloads if "OVN_DB_IPS" in workload.env]
-    return view.has_all_deployments and bool(clients) and not any(map(is_write_client, clients))
-
-
-def _has_no_ready_pod(controller: Workload) -> bool:
-    # A manifest without a status also counts no pods, but that says nothing about the cluster.
-    has_status = controller.is_status_current or controller.current > 0
-    return has_status and controller.replicas > 0 and controller.ready == 0

@@ -416,9 +416,9 @@ def _choose_transfer(
     return database, False
 
 
-@condition("no-northd", blocks_plans=False)
+@condition("no-northd", has_plan_check=True)
 def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Warn if no ovn-northd can reach both leaders, because no Ready pod lists both of them in its NODE_IPS.
+    """Report that no ovn-northd can reach both leaders, because no Ready pod lists both of them in its NODE_IPS.
 
     The check needs the NODE_IPS of every Ready pod, so it is skipped if the input has only the table that
     ``kubectl get pod`` prints. The Deployment's NODE_IPS is not a substitute, because the pods may have been created
