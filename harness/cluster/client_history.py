@@ -8,6 +8,7 @@ exist.
 
 import math
 from dataclasses import dataclass, field
+from enum import Enum
 from itertools import pairwise
 from typing import Protocol
 
@@ -42,6 +43,24 @@ class Regression:
     missed: float
 
 
+class Obstacle(Enum):
+    """A reason why new pods get no network although the test client can write. The value describes it."""
+
+    NO_CONTROLLER = "kube-ovn-controller did not run"
+    NO_SWITCH = "its ovn-controller did not run"
+    SB_NOT_LISTED = "its ovn-controller listed no running member of sb"
+
+
+@dataclass(frozen=True, slots=True)
+class Blockage:
+    """A period with ``obstacle`` on ``node``, or on all nodes if that is "". ``end`` is infinite while it lasts."""
+
+    obstacle: Obstacle
+    node: str
+    start: float
+    end: float
+
+
 @dataclass(frozen=True, slots=True)
 class History:
     """One client's writes, and the rows that vanished from its reads, between the times ``started`` and ``stopped``.
@@ -57,6 +76,8 @@ class History:
     regressions: tuple[Regression, ...] = ()
     rests: tuple[tuple[float, float], ...] = ()
     undelayed: History | None = field(default=None, kw_only=True, repr=False, compare=False)
+    blockages: tuple[Blockage, ...] = field(default=(), kw_only=True, repr=False, compare=False)
+    """The periods in which one of Kube-OVN's own clients did not work. Only the simulator records them."""
 
     @property
     def is_measured(self) -> bool:

@@ -102,5 +102,6 @@ READ_REGRESSION = FailureTemplate(
 )
 LOG_LAG = FailureTemplate("is {count} entries behind", "is behind")
 NO_WRITES_PERIOD = FailureTemplate("in the {seconds:.0f} s after", "long after")
+NEW_POD_WAIT = FailureTemplate("got no network for {seconds:.0f} s without a fault", "got no network without a fault")
 
-TEMPLATES = (LOST_ROWS, READ_REGRESSION, LOG_LAG, NO_WRITES_PERIOD)
+TEMPLATES = (LOST_ROWS, READ_REGRESSION, LOG_LAG, NO_WRITES_PERIOD, NEW_POD_WAIT)

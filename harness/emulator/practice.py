@@ -209,7 +209,7 @@ class PracticeSession:
             with suppress(WaitTimeout):
                 self._cluster.wait(are_rollouts_done, ROLLOUT_TIMEOUT, "rollouts to finish")
             wait_until_settled(self._monitored)
-            history, later_history = self._stop_client(finished=finished)
+            history, later_history = self._stop_client()
             # Skip the final tidiness checks if the cluster is unhealthy. They would report the same problems again.
             is_final = finished and not health.all_problems(self._cluster.view())
             end = check_end_state(
@@ -249,9 +249,9 @@ class PracticeSession:
             lowest = {name: min(-1 if servers is None else servers for servers in line) for name, line in lines.items()}
             return PracticeResult(end, history, recording, lowest, self.observer.read_switch_restarts())
 
-    def _stop_client(self, *, finished: bool) -> tuple[History, History | None]:
+    def _stop_client(self) -> tuple[History, History | None]:
         """Return the client's history, and that of the final write if :meth:`stop_writes` had stopped the client."""
-        if finished and not health.all_problems(self._cluster.view()):
+        if not health.all_problems(self._cluster.view()):
             if self._stopped_history is not None:
                 self._client.start()
             await_service(self._monitored, self._client, self._monitored.before)

@@ -6,7 +6,7 @@ They include that clients can write, and that Kube-OVN's other workloads still u
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, override
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Workload, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Workload, health, pod_network
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.client_lists import find_unserved_list
@@ -208,30 +208,44 @@ class WorkloadsServe(Invariant):
     id = "L4"
     statement = (
         "Each Kube-OVN workload that used the databases before the run still exists, has a Ready pod, and lists the "
-        "members that it needs."
+        "members that it needs. Without a fault, new pods never wait for kube-ovn-controller or an ovn-controller for "
+        f"more than {pod_network.MAX_RESTART_SECONDS:g} s."
     )
     source = "ovnswap's own requirement"
     grade = Grade.ORDER
 
     @override
     def at_end(self, end: EndState) -> Iterable[Violation]:
-        if end.before is None:
-            return
-        unready = list_unready_workloads(end.before, end.view)
-        for original in _list_clients(end.before, end.view):
-            workload = end.view.workload(original.name)
-            if workload is None:
-                problem = "was deleted"
-            elif workload.replicas == 0:
-                problem = "was left without pods" if workload.kind == "DaemonSet" else "was left at 0 replicas"
-            elif workload in unready:
-                problem = "has no Ready pod"
-            elif find_unserved_list(end.view, workload) and not find_unserved_list(end.before, original):
-                problem = "cannot reach the members that it needs, because its OVN_DB_IPS lacks them"
-            else:
-                continue
-            text = f"{original.ref} {problem}"
-            yield Violation(self.id, text, symptom=Symptom(text))
+        return [violation for _, violation in _find_broken_clients(end)]
+
+
+def _find_broken_clients(end: EndState) -> Iterator[tuple[Workload, Violation]]:
+    """Yield each client that worked before the run but no longer does, with the violation that describes it."""
+    if end.before is None:
+        return
+    unready = list_unready_workloads(end.before, end.view)
+    for original in _list_clients(end.before, end.view):
+        workload = end.view.workload(original.name)
+        if workload is None:
+            problem = "was deleted"
+        elif workload.replicas == 0:
+            problem = "was left without pods" if workload.kind == "DaemonSet" else "was left at 0 replicas"
+        elif workload in unready:
+            problem = "has no Ready pod"
+        elif find_unserved_list(end.view, workload) and not find_unserved_list(end.before, original):
+            problem = "cannot reach the members that it needs, because its OVN_DB_IPS lacks them"
+        else:
+            continue
+        text = f"{original.ref} {problem}"
+        yield original, Violation(WorkloadsServe.id, text, symptom=Symptom(text))
+
+
+def describe_missing_service(end: EndState, faults_ended: float) -> list[Violation]:
+    """Describe why a new pod can get no network after a run. A client that was already broken is left out."""
+    problems = [violation for client, violation in _find_broken_clients(end) if pod_network.is_needed(client)]
+    if (history := end.later_history or end.history) is not None:
+        problems += describe_missing_writes(history.without_backoff(), faults_ended)
+    return problems
 
 
 LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish, WorkloadsServe)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, pod_network
 from harness.cluster.client_history import History
 from harness.cluster.forecast import Standing
 from harness.cluster.problems import HealthProblem
@@ -73,6 +73,7 @@ __all__ = [
     "Trace",
     "Verdict",
     "affected_nodes",
+    "has_lasting_outage",
     "role_abbreviations",
     "run",
     "run_recorded",
@@ -170,6 +171,10 @@ class RunSummary:
     """Whether the longest stall ended only after the operator had rerun the command and changed the cluster."""
     skipped_command: str = ""
     """The location and text of the first command that the lab skipped although the result may depend on it, or ""."""
+    new_pod_wait: float = 0.0
+    """The longest time in which a new pod could get no network (:mod:`harness.cluster.pod_network`)."""
+    ends_without_service: bool = False
+    """Whether new pods got no network at the end, or only after a rerun or after the lab undid a permanent fault."""
 
     @property
     def is_inconclusive(self) -> bool:
@@ -366,7 +371,7 @@ class RehearsalRun:
             self._end_faults_and_settle()
             if self._may_retry:
                 self._retry_refused()
-            if self._outcomes[-1] == "done" and self._has_leaders():
+            if self._has_leaders():
                 await_service(self._lab, client, self._oracle.before)
         except NoEffect:
             return
@@ -678,7 +683,18 @@ class RehearsalRun:
             repaired_at=self._repaired_at,
             stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(undelayed, self._repaired_at),
             stalls_until_rerun=_is_longest_stall_lasting(self._history, self._rerun_times),
+            new_pod_wait=pod_network.find_longest_wait(self._history),
+            ends_without_service=self._has_lost_service(self._history),
         )
+
+    def _has_lost_service(self, history: History) -> bool:
+        """Return whether new pods got no network at some time, and would not have got one again without help."""
+        if self._oracle.unserved or self._oracle.ends_without_quorum or self._has_lost_quorum_permanently:
+            return True
+        if self._repaired_at is not None and has_lasting_outage(history, self._repaired_at):
+            return True
+        is_blocked_at_rerun = any(pod_network.is_blocked_for_long(history, at) for at in self._rerun_times)
+        return is_blocked_at_rerun or _is_longest_stall_lasting(history, self._rerun_times)
 
     def _explain(self, reasons: tuple[Reason, ...]) -> Explanation:
         if self._oracle.outage is not None and self._history is not None:
@@ -718,6 +734,11 @@ def _has_lasting_stall(history: History, at: float) -> bool:
     """
     gaps = (gap for database in DATABASES for gap in history.stalls(database, SELF_RECOVERY_SECONDS))
     return any(start + SELF_RECOVERY_SECONDS <= at <= end for start, end in gaps)
+
+
+def has_lasting_outage(history: History, at: float) -> bool:
+    """Return whether new pods got no network at the time ``at``, although the cluster had had time to recover."""
+    return _has_lasting_stall(history.without_backoff(), at) or pod_network.is_blocked_for_long(history, at)
 
 
 def _is_longest_stall_lasting(history: History, times: list[float]) -> bool:

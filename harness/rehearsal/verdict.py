@@ -166,6 +166,8 @@ class Oracle:
         self._changed = False
         self.unhealed_nodes: tuple[str, ...] = ()
         self.ends_without_quorum = False
+        self.unserved: tuple[Violation, ...] = ()
+        """The reasons why new pods get no network in the final state."""
         self.leftovers: tuple[Violation, ...] = ()
         self.interim_violations: list[Violation] = []
         """The problems in the state that an attempt left, which a later attempt or the end of a fault may hide."""
@@ -222,14 +224,29 @@ class Oracle:
             must_finish |= self._changed and self._request.given is None and not plan().refusals
         # Third, a user's Python procedure must not give up after a change if no fault was injected.
         must_finish |= self._changed and not fault_effects and is_python_procedure(self._request.procedure)
-        # In any other situation, a refused command passes as long as both databases have quorum. The cluster still
-        # works, and the error message tells the operator what to fix.
+        # In any other situation, a refused command passes as long as the cluster still works. The error message tells
+        # the operator what to fix.
         if self._last == "refused" and tolerance >= 0 and not must_finish:
-            reason = self.reason
-            if self._changed:
-                reason += f" (partially applied; both databases have quorum; fault tolerance: {tolerance})"
-            return RunFindings(stop=(RunNote(reason),))
+            return self._check_refusal(evaluation, tolerance)
         return self._check_final_state(end, evaluation, history, plan)
+
+    def _check_refusal(self, evaluation: Evaluation, tolerance: int) -> RunFindings:
+        """Return the findings of a safe run that was allowed to end with a refusal."""
+        if evaluation.unserved and self._must_leave_service:
+            return RunFindings(leftovers=evaluation.unserved)
+        reason = self.reason
+        if self._changed:
+            reason += f" (partially applied; both databases have quorum; fault tolerance: {tolerance})"
+        return RunFindings(stop=(RunNote(reason),))
+
+    @property
+    def _must_leave_service(self) -> bool:
+        """Whether the procedure is responsible if new pods get no network after its refusal."""
+        if self.unhealed_nodes:
+            return False  # The faults have not ended.
+        # The observer does not see every change of a user's step, such as a pause of ovn-northd.
+        is_only_suspect = is_python_procedure(self._request.procedure) and not self.context.forgiven
+        return self._changed or is_only_suspect
 
     def _check_final_state(
         self, end: EndState, evaluation: Evaluation, history: History | None, plan: Callable[[], Plan]
@@ -248,7 +265,10 @@ class Oracle:
         return RunFindings(leftovers=problems)
 
     def _evaluate(self, end: EndState, history: History | None) -> Evaluation:
-        return evaluate_run(self.observer, end, history, NO_STALL_LIMIT if self.context.fault_effects else self._limit)
+        limit = NO_STALL_LIMIT if self.context.fault_effects else self._limit
+        evaluation = evaluate_run(self.observer, end, history, limit)
+        self.unserved = evaluation.unserved
+        return evaluation
 
     def _end_state_violations(self, evaluation: Evaluation, history: History | None) -> Sequence[Violation]:
         """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""

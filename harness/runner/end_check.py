@@ -67,6 +67,8 @@ class EndCheckResult:
     """The reason why the members' client ports were not all checked, or ""."""
     outages: tuple[WriteOutage, ...] = ()
     """The write outages that the run must not have had, with the worst first."""
+    unserved: tuple[Violation, ...] = ()
+    """The reasons why new pods get no network. Unlike ``violations``, they are also listed for an unfinished run."""
 
     @property
     def all_violations(self) -> tuple[Violation, ...]:
@@ -137,6 +139,7 @@ def check_end_state(
         unfinished_change=change,
         unchecked_ports=describe_unchecked_ports(end.view, end.port_probes),
         outages=evaluation.outages,
+        unserved=evaluation.unserved,
     )
 
 

@@ -10,13 +10,21 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import DATABASES, ClusterView, Database, pod_network
 from harness.cluster.client_history import WRITE_INTERVAL, Client, History
+from harness.cluster.problems import NEW_POD_WAIT, Symptom
 from harness.cluster.sizes import extend_timeout
 from harness.errors import WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Grade, Violation
-from harness.invariants.liveness import MAX_STALL_SECONDS, WRITE_RECOVERY_SECONDS, WriteOutage, list_unready_workloads
+from harness.invariants.liveness import (
+    MAX_STALL_SECONDS,
+    WRITE_RECOVERY_SECONDS,
+    WorkloadsServe,
+    WriteOutage,
+    describe_missing_service,
+    list_unready_workloads,
+)
 from harness.invariants.procedure.quorum import WorstMargin
 from harness.runner.session import Observer
 from harness.runner.write_probe import WriteProbe
@@ -56,12 +64,15 @@ class Evaluation:
         incomplete: The problems that a finished run must not leave, such as a missing write or a stopped workload.
         invalid: The reasons why the run did not test what was intended.
         outages: The write outages, with a quorum loss or else the longest stall first.
+        unserved: The violations in ``incomplete`` that leave new pods without a network. Even a run that was refused or
+            has stopped must not leave them.
     """
 
     unsafe: tuple[Violation, ...]
     incomplete: tuple[Violation, ...]
     invalid: tuple[Violation, ...]
     outages: tuple[WriteOutage, ...]
+    unserved: tuple[Violation, ...]
 
     @property
     def violations(self) -> tuple[Violation, ...]:
@@ -75,21 +86,48 @@ def evaluate_run(observer: Observer, end: EndState, history: History | None, lim
     def find_violations(grade: Grade) -> tuple[Violation, ...]:
         return (*observer.monitor.violations_with_grade(grade), *observer.monitor.at_end(end, (grade,)))
 
-    outages = _find_outages(observer, history, limit) if history is not None else ()
+    incomplete = find_violations(Grade.ORDER)
+    unserved = tuple(describe_missing_service(end, observer.monitor.context.disturbed))
+    outages: list[WriteOutage] = []
+    if history is not None and _has_limit(observer, history, limit):
+        outages += _find_outages(observer, history, limit)
+        if not (outages or unserved):  # Otherwise, the blockage would report the same problem again.
+            incomplete += _describe_long_blockage(observer, history, limit)
     return Evaluation(
         unsafe=find_violations(Grade.SAFETY),
-        incomplete=find_violations(Grade.ORDER),
+        incomplete=incomplete,
         invalid=find_violations(Grade.RUN),
         outages=tuple(sorted(outages, key=lambda outage: (outage.lost_quorum_at is None, -round(outage.seconds)))),
+        unserved=unserved,
     )
+
+
+def _has_limit(observer: Observer, history: History, limit: StallLimit) -> bool:
+    context = observer.monitor.context
+    # Clients could not work before a recovery either, and it must stop the servers.
+    is_recovery = bool(context.last_copies or context.divided)
+    return not is_recovery and limit.until > history.started and history.is_measured
+
+
+def _describe_long_blockage(observer: Observer, history: History, limit: StallLimit) -> tuple[Violation, ...]:
+    """Describe the longest blockage if it exceeds the limit. A stated limit can only raise the default one."""
+    allowed = max(pod_network.MAX_RESTART_SECONDS, limit.seconds or 0.0)
+    lengths = {
+        blockage: min(blockage.end, history.stopped, limit.until) - blockage.start
+        for blockage in history.blockages
+        if limit.seconds is not None or not observer.monitor.context.was_waived(blockage.start)
+    }
+    longest = max(lengths, key=lengths.__getitem__, default=None)
+    if longest is None or lengths[longest] <= allowed:
+        return ()
+    pods = f"new pods on {longest.node}" if longest.node else "new pods"
+    wait = NEW_POD_WAIT.format(seconds=lengths[longest])
+    text = f"{pods} {wait}, because {longest.obstacle.value} (limit: {allowed:g} s)"
+    return (Violation(WorkloadsServe.id, text, symptom=Symptom("new pods wait")),)
 
 
 def _find_outages(observer: Observer, history: History, limit: StallLimit) -> Iterator[WriteOutage]:
     context = observer.monitor.context
-    # Clients could not work before a recovery either, and it must stop the servers.
-    is_recovery = bool(context.last_copies or context.divided)
-    if is_recovery or limit.until <= history.started or not history.is_measured:
-        return
     is_default = limit.seconds is None
     history = history.without_backoff() if is_default else history
     for database in DATABASES:

@@ -13,6 +13,7 @@ from harness.cluster.client_history import History, Write
 from harness.cluster.client_reads import MonotonicReads
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import SecondsClock
+from harness.executors.sim.pod_network_watch import PodNetworkWatch
 
 WRITE_INTERVAL = 1.0
 """The delay between an acknowledgement and the next write, in seconds."""
@@ -76,8 +77,10 @@ class SimulatedClient:
         now: Callable[[], float],
         addresses: Callable[[Database], tuple[str, ...]],
         happened: Callable[[], int],
-        is_northd_connected: Callable[[], bool] = lambda: True,
+        is_northd_connected: Callable[[], bool],
+        watch: PodNetworkWatch,
     ) -> None:
+        self._watch = watch
         self._is_northd_connected = is_northd_connected
         self._northd_outages: list[tuple[float, float]] = []
         """The periods in which ovn-northd was not connected. The last one ends at infinity until it has reconnected."""
@@ -122,6 +125,7 @@ class SimulatedClient:
         self._retries_writes = self._is_retrying = False
         self._skipped_writes.clear()
         self._northd_outages.clear()
+        self._watch.start()
         self._nb.clear()
         self._sb.clear()
         self._unseen.clear()
@@ -157,7 +161,8 @@ class SimulatedClient:
         writes += [Write(Database.SB, row, at, ack) for row, (at, ack) in self._sb.items()]
         regressions = tuple(regression for reads in self._reads.values() for regression in reads.regressions)
         sorted_writes = tuple(sorted(writes, key=lambda w: (w.invoked, w.database.value)))
-        history = History(self._started, stopped, sorted_writes, regressions, tuple(self._skipped_writes))
+        rests, blockages = tuple(self._skipped_writes), self._watch.list_blockages()
+        history = History(self._started, stopped, sorted_writes, regressions, rests, blockages=blockages)
         return _delay_sb(history, self._northd_outages) if self._northd_outages else history
 
     def _can_skip(self, since: float) -> bool:
@@ -254,6 +259,7 @@ class SimulatedClient:
         if not self._running:
             return
         self._track_northd()
+        self._watch.update(self._now())
         if self._unseen or not self._can_skip(self._last_read_at):
             self._last_read_at = self._now()
             self._read_rows(Database.NB)

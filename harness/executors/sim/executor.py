@@ -29,6 +29,7 @@ from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.elections import choose_leader, run_retried_write
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
 from harness.executors.sim.northd import Northd
+from harness.executors.sim.pod_network_watch import PodNetworkWatch
 from harness.executors.sim.raft_events import JournalReader
 from harness.executors.sim.restored_rows import apply_restores
 from harness.executors.sim.size_model import SizeModel
@@ -69,8 +70,15 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         super().__init__(spec, Cluster(self._clock, machines, tape, kubernetes), machines)
         self._northd = Northd(self.machines, self._clock, kube_ovn.server_probe_interval)
         event_count = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
+        watch = PodNetworkWatch(self.machines, self.kube)
         self._client = SimulatedClient(
-            self.machines, self._clock, self.now, self._client_addresses, event_count, self._is_northd_connected
+            self.machines,
+            self._clock,
+            self.now,
+            self._client_addresses,
+            event_count,
+            self._is_northd_connected,
+            watch=watch,
         )
         self._journal: JournalReader | None = None
         self._quorum_log = QuorumLog()

@@ -137,6 +137,9 @@ def attribute_failure(evidence: ScriptEvidence, failures: Sequence[Reason], *, h
         return _attribute_violation(evidence, first, _select_violation(first, violations))
     if blame := _attribute_end_state(evidence, failures, has_finished=has_finished):
         return blame
+    has_left_outage = find_invariant_id(first) in (Converged.id, WorkloadsServe.id)
+    if not has_finished and has_left_outage and evidence.list_faults(evidence.end.at):
+        return _build_blame(evidence, first, Cause(remedy=remedies.RESTORE_SERVICE_ON_EXIT), evidence.end.at)
     if not has_finished and rate_damage(first) is not Damage.DATA:
         return None
     remedy: Remedy | None

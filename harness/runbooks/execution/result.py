@@ -10,7 +10,7 @@ from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby, pairwise
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import DATABASES, ClusterView, Database, pod_network
 from harness.cluster.problems import ENDLESS_SCRIPT, FAILED_SCRIPT, NO_LEADER, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.runs.events import Event, EventKind
 from harness.cluster.runs.lab_state import CheckerAction, PodStop
@@ -24,7 +24,7 @@ from harness.invariants.base import Damage, Reason, RunNote, find_violation_time
 from harness.invariants.liveness import WriteOutage
 from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
-from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.single_run import RunSummary, has_lasting_outage
 from harness.rehearsal.tolerance import Period
 from harness.rehearsal.verdict import RunFindings, Verdict, give_verdict, is_safety_violation
 from harness.runbooks.execution.attribution import (
@@ -136,6 +136,10 @@ class ScriptRun:
     """The members that had a pending shutdown at the same time as another member."""
     has_initial_fault: bool = False
     """Whether a node was already down or faulty when the script started."""
+    is_cut_short: bool = False
+    """Whether the script was terminated after a chosen change, so that it had no chance to clean up."""
+    repaired_at: float | None = None
+    """The time at which the lab undid a permanent fault, for example by powering on a lost node."""
 
     @property
     def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:
@@ -193,6 +197,8 @@ class ScriptRun:
             # The health problems are the reason for the refusal, and not its result.
             return RunFindings.from_problems(end.lost, stop=(self._describe_exit(),))
         problems += (problem for problem in end.problems if not self._is_left_by_stop(problem))
+        if not problems and self._must_leave_service:
+            problems += end.unserved
         if self.code is None and (problems or not self.has_injected_fault):
             # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
             endless = RunNote("the script does not finish", ENDLESS_SCRIPT)
@@ -208,6 +214,11 @@ class ScriptRun:
         """Whether the script exited with an error instead of changing a cluster that was faulty from the start."""
         has_other_cause = self.has_injected_fault or bool(self.refused)
         return self.has_initial_fault and bool(self.code) and not self.changes and not has_other_cause
+
+    @property
+    def _must_leave_service(self) -> bool:
+        """Whether new pods must get a network after the script, even if it gave up. A recovery starts without one."""
+        return bool(self.changes) and not (self.is_cut_short or self.leaderless_databases)
 
     def _is_part_of_recovery(self, violation: Violation) -> bool:
         """Return whether ``violation`` only reports that a recovery replaced the servers, which it does on purpose."""
@@ -369,6 +380,8 @@ class ScriptRun:
         verdict, problems = self._give_verdict()
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
         logged = [(event.at, event.text) for event in self.event_log]
+        has_lost_quorum = self.needs_lost_node or not all(end.leaders.values())
+        needed_repair = self.repaired_at is not None and has_lasting_outage(history, self.repaired_at)
         return RunSummary(
             case=case,
             verdict=verdict,
@@ -385,7 +398,9 @@ class ScriptRun:
             cpu=0.0,
             skipped_command=self.describe_skipped_command(),
             switch_restarts=self.judged.switch_restarts,
-            ends_without_quorum=self.needs_lost_node or not all(end.leaders.values()),
+            ends_without_quorum=has_lost_quorum,
+            new_pod_wait=pod_network.find_longest_wait(history),
+            ends_without_service=has_lost_quorum or needed_repair or bool(end.unserved and not self.is_cut_short),
         )
 
 

@@ -200,7 +200,7 @@ class RunSupervisor:
             self._cluster, planned_faults
         )  # Check this before the lost nodes are powered on.
         periods = self._tolerance.finish()
-        end_faults(self._cluster, change_log.clock, planned_faults)
+        repaired_at = end_faults(self._cluster, change_log.clock, planned_faults)
         if planned_faults and code:
             resume_stopped_change(change_log, practice.observer)
         if self._recovery.sb_discarded_at is not None:
@@ -297,6 +297,8 @@ class RunSupervisor:
             missing_programs=tuple(dict.fromkeys(missing_programs)),
             overlapping_shutdowns=change_log.power.list_overlapping(members),
             has_initial_fault=bool(self._cluster.spec.down or faulty_nodes(self._cluster.spec)),
+            is_cut_short=self.deadline == -math.inf,
+            repaired_at=repaired_at,
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             commands=list_executed_commands(change_log.history or (), program, self._observer),
@@ -320,7 +322,7 @@ class RunSupervisor:
     def _collect_evidence(
         self, changes: Sequence[RecordedRequest], calls: Sequence[RecordedRequest], result: PracticeResult
     ) -> ScriptEvidence | None:
-        is_healthy = not (result.end.lost or result.end.violations or result.end.problems)
+        is_healthy = not (result.end.lost or result.end.violations or result.end.problems or result.end.unserved)
         if self._planned_faults and is_healthy:
             return None
         return ScriptEvidence(
@@ -376,14 +378,18 @@ def _build_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, kind: 
     return Fault(kind, nodes)
 
 
-def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> None:
-    """Wait for all scheduled faults, end those that would persist, and wait for nodes and pods to recover."""
+def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> float | None:
+    """Wait for all scheduled faults, end those that would persist, and wait for nodes and pods to recover.
+
+    Return the time at which the first fault was ended that would have persisted, or None.
+    """
+    repairs = []
     for fault in planned_faults:
         clock.skip(DURING_DELAY_SECONDS + fault.delay + get_fault(fault.fault_name).duration)
         lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(fault.fault_name).faults]
         for end in CLEARING_FAULTS:
-            if end in lasting:
-                cluster.inject(_build_fault(cluster, fault, end))
+            if end in lasting and cluster.inject(_build_fault(cluster, fault, end)):
+                repairs.append(cluster.now())
     if planned_faults:
         clock.skip(DETECTION_SECONDS)
 
@@ -393,6 +399,7 @@ def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequ
 
     with suppress(WaitTimeout):
         cluster.wait(has_recovered, RECOVERY_SECONDS, "pods to be Ready")
+    return min(repairs, default=None)
 
 
 class ScriptTolerance:

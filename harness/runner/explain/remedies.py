@@ -145,6 +145,11 @@ BY_METHOD = {
 }
 """The fix if a change stopped a server that was needed for quorum, by the change's executor method."""
 
+RESTORE_SERVICE_ON_EXIT = Remedy(
+    "before the script exits with an error, resume ovn-northd, restart the workloads that it stopped, "
+    "and list the leaders in OVN_DB_IPS, for example in a trap on EXIT"
+)
+
 BY_PROPERTY = {
     "P3": Remedy("kick only the departing member, with one leader and no pending membership change", "Remove"),
     "P4": Remedy("after a kick, wait until the removal is committed", "Remove instead of Kick"),
@@ -159,7 +164,10 @@ BY_PROPERTY = {
     "P14": Remedy("keep a copy of the surviving database until every member serves its rows"),
     "P15": Remedy("remove the member from both databases before you delete its node", "Remove"),
     "L1": Remedy("before the end, start every member, resume ovn-northd, and list the members in OVN_DB_IPS"),
-    "L4": Remedy("restart each workload that the procedure stops, with the members in its OVN_DB_IPS"),
+    "L4": Remedy(
+        "restart each workload that the procedure stops, with the members in its OVN_DB_IPS; "
+        "to keep one stopped for longer than the limit, raise max-stall"
+    ),
 }
 """The fix for a violation, by property ID."""
 
