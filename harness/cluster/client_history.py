@@ -49,6 +49,7 @@ class Obstacle(Enum):
     NO_CONTROLLER = "kube-ovn-controller did not run"
     NO_SWITCH = "its ovn-controller did not run"
     SB_NOT_LISTED = "its ovn-controller listed no running member of sb"
+    HUNG_CONTROLLER = "kube-ovn-controller waited for a lost leader of nb"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +60,13 @@ class Blockage:
     node: str
     start: float
     end: float
+    expires_at: float = math.inf
+    """The time at which the blockage ends by itself at the latest."""
+
+    @property
+    def is_upstream_hang(self) -> bool:
+        """Whether a bug of Kube-OVN turned a fault into this blockage. No procedure can prevent that."""
+        return self.obstacle is Obstacle.HUNG_CONTROLLER
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,6 +56,19 @@ def controller_fails_after_leader_change(kube_ovn: str) -> bool:
     return (16, 4) <= parse_release(kube_ovn) <= (16, 7)
 
 
+def get_controller_hang_seconds(kube_ovn: str) -> float:
+    """Return how long kube-ovn-controller hangs after a silent loss of nb's leader, or 0 before v1.14.0.
+
+    Its health check pauses for 15 s, and then waits 60 s for an echo. The controller exits after 5 such failures, or
+    after 11 since v1.15.24 and v1.16.3. See :mod:`harness.cluster.controller_hang`.
+    """
+    release = parse_release(kube_ovn)
+    if release < (14, 0):
+        return 0.0
+    failures = 11 if (15, 24) <= release < (16, 0) or release >= (16, 3) else 5
+    return failures * (15.0 + 60.0)
+
+
 def ovs_release(kube_ovn: str) -> str:
     """Return the OVS branch of a Kube-OVN release, such as ``3.5``, or "" if it is unknown or older than v1.10."""
     return ".".join(ovs_patch_release(kube_ovn).split(".")[:2])

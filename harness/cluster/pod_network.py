@@ -14,7 +14,7 @@ records the periods without the other two as blockages, and :mod:`harness.runner
 
 import math
 
-from harness.cluster.client_history import History
+from harness.cluster.client_history import Blockage, History
 from harness.cluster.names import CONTROLLER
 from harness.cluster.switches import SWITCH_APPS
 from harness.cluster.view import DATABASES, Workload
@@ -33,15 +33,15 @@ def is_needed(workload: Workload) -> bool:
     return workload.name == CONTROLLER or workload.app in SWITCH_APPS
 
 
-def find_longest_wait(history: History) -> float:
+def find_longest_wait(history: History, repaired_at: float | None = None) -> float:
     """Return the longest time in ``history`` for which a new pod could get no network, in seconds.
 
     Write stalls and blockages add up if they overlap. The blockages of different nodes do not, because a pod needs only
-    its own node.
+    its own node. ``repaired_at`` is the time at which the lab undid a permanent fault.
     """
     periods_by_node: dict[str, list[Period]] = {"": []}
     for blockage in history.blockages:
-        periods_by_node.setdefault(blockage.node, []).append((blockage.start, min(blockage.end, history.stopped)))
+        periods_by_node.setdefault(blockage.node, []).append(_find_period(blockage, history.stopped, repaired_at))
     longest = 0.0
     for database in DATABASES:
         shared = [*history.stalls(database, 0.0), *periods_by_node[""]]
@@ -50,6 +50,16 @@ def find_longest_wait(history: History) -> float:
         waits = [_find_longest_union([*outages, *periods]) for periods in periods_by_node.values()]
         longest = max([longest, *waits, *(end - start for start, end in shared)])
     return longest
+
+
+def _find_period(blockage: Blockage, stopped: float, repaired_at: float | None) -> Period:
+    """Return the period that ``blockage`` would have on a real cluster, where a lost node does not return."""
+    was_cut_short = blockage.end > stopped or (
+        repaired_at is not None and blockage.start <= repaired_at <= blockage.end
+    )
+    if blockage.is_upstream_hang and was_cut_short:
+        return blockage.start, blockage.expires_at
+    return blockage.start, min(blockage.end, stopped)
 
 
 def _find_longest_union(periods: list[Period]) -> float:
@@ -64,4 +74,5 @@ def _find_longest_union(periods: list[Period]) -> float:
 
 def is_blocked_for_long(history: History, at: float) -> bool:
     """Return whether a client had been missing for longer than a restart takes at the time ``at``."""
-    return any(blockage.start + MAX_RESTART_SECONDS <= at <= blockage.end for blockage in history.blockages)
+    blockages = (blockage for blockage in history.blockages if not blockage.is_upstream_hang)  # A hang ends by itself.
+    return any(blockage.start + MAX_RESTART_SECONDS <= at <= blockage.end for blockage in blockages)

@@ -515,6 +515,13 @@ class Remark(NamedTuple):
     outdated: tuple[str, ...] = ()
 
 
+class ControllerLease(NamedTuple):
+    """The name of the active kube-ovn-controller pod, and the time at which it took over."""
+
+    holder: str
+    acquired_at: float
+
+
 @dataclass(frozen=True, slots=True)
 class OmittedWorkers:
     """The (name, address) of each worker that a lab does not simulate, and the worker that stands for them."""
@@ -540,6 +547,7 @@ class ClusterView:
         unknown: The facts that the input did not provide. Their fields hold defaults, which may be wrong.
         northd_probe_ms: The probe interval of ovn-northd in NB_Global, or None if it is not set or was not read.
         northd: The status of the ovn-northd instances, or None if they were not queried.
+        controller_lease: The Lease of kube-ovn-controller, or None if it was not read.
         remarks: The lines of pasted input that are unknown or that may have changed the cluster.
         backups: The backups that recorded runs have created, newest first.
         logs: The ovn-central logs that were read, to explain why no server responds.
@@ -573,6 +581,7 @@ class ClusterView:
     unknown: frozenset[Fact] = frozenset()
     northd_probe_ms: int | None = field(default=None, repr=False, compare=False, kw_only=True)
     northd: NorthdReport | None = field(default=None, repr=False, compare=False, kw_only=True)
+    controller_lease: ControllerLease | None = field(default=None, repr=False, compare=False, kw_only=True)
     remarks: tuple[Remark, ...] = ()
     backups: tuple[DatabaseCopy, ...] = ()
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)

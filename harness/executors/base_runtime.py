@@ -46,6 +46,7 @@ class BaseMachine(ABC):
     """A node and its database directory.
 
     Attributes:
+        was_shut_down: Whether the last power-off was a clean shutdown, which closes the machine's connections.
         start_delay: The injected delay of container starts, in simulated seconds.
         delayed_starts: The number of container starts that were delayed.
         forced_readiness: The result that a fault forces the readiness probe to return, or None.
@@ -59,6 +60,7 @@ class BaseMachine(ABC):
         self.name = name
         self.address = address
         self.powered = True
+        self.was_shut_down = False
         self.start_delay = 0.0
         self.forced_readiness: bool | None = None
         self.delayed_starts = self.false_probe_results = 0
@@ -518,6 +520,9 @@ class MachineFaults:
         """
         if fault.kind in NETWORK_FAULTS - LATENT_FAULTS:
             return self._change_links(fault)
+        for machine in machines:
+            if fault.kind is FaultKind.NODE_DOWN and machine.powered:
+                machine.was_shut_down = fault.is_clean
         if fault.kind is FaultKind.NODE_DOWN and fault.is_clean:
             for container in filter(None, map(self._machines.container_on, machines)):
                 container.stop_northd()

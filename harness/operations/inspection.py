@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, Pod, tls
+from harness.cluster.controller_hang import find_suspected_hang
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.evidence import (
     CERTIFICATE_FILES,
@@ -24,9 +25,12 @@ from harness.cluster.evidence import (
     parse_certificate,
 )
 from harness.cluster.file_checks import find_members_without_file, with_missing_files
+from harness.cluster.kube_objects import parse_timestamp
 from harness.cluster.log_lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
+from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import Acceptance
 from harness.cluster.tls import is_tls_enabled
+from harness.cluster.view import ControllerLease
 from harness.errors import OvnswapError
 from harness.operations import connection
 from harness.operations.verify.ports import describe_empty_nb
@@ -112,6 +116,7 @@ def add_evidence(
     return replace(
         view if has_started else await_northd_report(executor, view),
         accepted=accepted,
+        controller_lease=_read_controller_lease(executor) if find_suspected_hang(view) else None,
         symptoms=view.symptoms if has_started else (*view.symptoms, *_query_ports(executor, view)),
         logs=tuple(logs),
         evidence=drop_repetitions(evidence),
@@ -119,6 +124,17 @@ def add_evidence(
         port_probes=() if has_started else probe_members(executor, view),
         chains=tuple(chain for output in outputs for chain in output.parse_chains()),
     )
+
+
+def _read_controller_lease(executor: KubernetesExecutor) -> ControllerLease | None:
+    """Return the Lease that selects the active kube-ovn-controller, or None if it is unreadable or has no holder."""
+    try:
+        lease = executor.api.find("leases", "read_namespaced_lease", CONTROLLER, executor.installation.namespace)
+    except OvnswapError:
+        return None
+    spec = (lease or {}).get("spec") or {}
+    holder, acquired = spec.get("holderIdentity"), parse_timestamp(spec.get("acquireTime"))
+    return ControllerLease(holder, acquired - executor.start_time) if holder and acquired is not None else None
 
 
 def _query_ports(executor: KubernetesExecutor, view: ClusterView) -> Iterator[Symptom]:

@@ -683,7 +683,7 @@ class RehearsalRun:
             repaired_at=self._repaired_at,
             stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(undelayed, self._repaired_at),
             stalls_until_rerun=_is_longest_stall_lasting(self._history, self._rerun_times),
-            new_pod_wait=pod_network.find_longest_wait(self._history),
+            new_pod_wait=pod_network.find_longest_wait(self._history, self._repaired_at),
             ends_without_service=self._has_lost_service(self._history),
         )
 

@@ -115,6 +115,7 @@ def _describe_long_blockage(observer: Observer, history: History, limit: StallLi
     lengths = {
         blockage: min(blockage.end, history.stopped, limit.until) - blockage.start
         for blockage in history.blockages
+        if not blockage.is_upstream_hang
         if limit.seconds is not None or not observer.monitor.context.was_waived(blockage.start)
     }
     longest = max(lengths, key=lengths.__getitem__, default=None)

@@ -54,9 +54,9 @@ def run_lines(folder, lines, *faults, **options):
 @pytest.mark.parametrize("component", MAINTENANCES)
 def test_script_that_gives_up_after_fault_must_restore_service(tmp_path, component, has_trap):
     stop, start, invariant = MAINTENANCES[component]
-    health_check = f"kubectl -n kube-system wait --for=condition=Ready node/{C} --timeout=1s"
+    health_check = f"kubectl -n kube-system wait --for=condition=Ready node/{D} --timeout=1s"
     lines = [f"start() {{ {start}; }}", "trap start EXIT" if has_trap else "", stop, "sleep 70", health_check, "start"]
-    run = run_lines(tmp_path, lines, f"1:after:node-loss@{C}")
+    run = run_lines(tmp_path, lines, f"1:after:node-loss@{D}")
     summary = run.summary(SCRIPT_CASE)
     assert run.code
     assert summary.verdict is (Verdict.REFUSED if has_trap else Verdict.STUCK)

@@ -98,6 +98,13 @@ def with_northd(*states: str) -> Situation:
     return replace(healthy(3).view(), northd=parse_responses(responses)), {}
 
 
+def with_lost_leader(*, seconds_ago: int) -> Situation:
+    """Return a cluster in which A was elected after the leader C had lost power."""
+    cluster = healthy(3).kube_ovn("v1.17.6").kill(C)
+    cluster.tell(NB, A, election_started_ms=(seconds_ago - 6) * 1000, election_reason="timeout")
+    return situation(with_last_contact(cluster, A, sd64b=seconds_ago * 1000))
+
+
 def with_disk(*, free_mib: int | None) -> Situation:
     """Return a cluster whose files have 20 MiB each. ``free_mib`` is None if df has failed."""
     view = healthy(3).view()
@@ -493,10 +500,11 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "kicked-server": lambda: (give_up_files(kicked(healthy(3), C).view(), C), {}),
     "starts-anew": lambda: (errors(healthy(3).view(), NB, f"{RESTARTED_EMPTY} (term 1)", C), {}),
     "ALIVE": lambda: situation(healthy(3).kill(C)),
-    "nb-leader-not-listed": lambda: situation(without_nb_leader(healthy(3), variable_is_set=True)),
+    "nb-leader-not-listed": lambda: situation(without_nb_leader(healthy(3).kube_ovn("v1.16.2"), variable_is_set=True)),
     "not-in-node-ips": lambda: situation(with_stray_pod(healthy(3, 1))),
     "no-connection": lambda: situation(unlinked(healthy(3), B, C)),
     "no-northd": lambda: situation(with_pod_node_ips(healthy(3), THREE[:21], THREE[:21], THREE[11:])),
+    "controller-may-hang": lambda: with_lost_leader(seconds_ago=100),
     "NORTHD": lambda: with_northd("paused", "paused", "paused"),
     "file-check-failed": lambda: with_rejected_file(C),
     "second-network": lambda: with_symptom(SymptomKind.SECOND_NETWORK, unsupported_cluster()),
@@ -652,6 +660,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
         "DRIFT",
     ),
     "DRIFT": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
+    "controller-may-hang": (lambda: with_lost_leader(seconds_ago=1000), "ALIVE"),
     "NORTHD": (lambda: with_northd("paused", "standby", "active"), ""),
     "ovs-stopped": (lambda: situation(healthy(3).put_workload("ovs-ovn", ready=1)), ""),
     "controller-stopped": (lambda: situation(healthy(3).put_workload("kube-ovn-controller", replicas=1)), ""),

@@ -14,6 +14,7 @@ from harness.cluster.client_port_probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.file_checks import FileReading
+from harness.cluster.kube_ovn_releases import get_controller_hang_seconds
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.runs.quorum import QuorumLog, QuorumReader
 from harness.cluster.runs.recording import RecordedMessage
@@ -70,7 +71,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         super().__init__(spec, Cluster(self._clock, machines, tape, kubernetes), machines)
         self._northd = Northd(self.machines, self._clock, kube_ovn.server_probe_interval)
         event_count = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
-        watch = PodNetworkWatch(self.machines, self.kube)
+        watch = PodNetworkWatch(self.machines, self.kube, get_controller_hang_seconds(spec.versions.kube_ovn))
         self._client = SimulatedClient(
             self.machines,
             self._clock,

@@ -15,6 +15,7 @@ from harness.cluster.client_history import Blockage, Obstacle
 from harness.cluster.names import CONTROLLER
 from harness.cluster.switches import OVS_APP, SWITCH_APPS
 from harness.executors.sim.container_runtime import SimulatedRuntime
+from harness.executors.sim.controller_connection import ControllerConnection
 
 type _Key = tuple[Obstacle, str]
 """An obstacle, and the node that it affects."""
@@ -23,7 +24,9 @@ type _Key = tuple[Obstacle, str]
 class PodNetworkWatch:
     """A watch on the clients that run when it starts. The test client updates it at each of its reads."""
 
-    def __init__(self, machines: SimulatedRuntime, kube: Cluster) -> None:
+    def __init__(self, machines: SimulatedRuntime, kube: Cluster, hang_seconds: float) -> None:
+        self._connection = ControllerConnection(machines, hang_seconds)
+        self._controllers: list[Pod] = []
         self._machines = machines
         self._kube = kube
         self._ended: list[Blockage] = []
@@ -39,18 +42,20 @@ class PodNetworkWatch:
 
     def start(self) -> None:
         self._ended, self._open, self._event_count = [], {}, -1
+        self._connection.reset()
         pods = self._list_working_pods()
         self._needs_controller = any(pod.controller == CONTROLLER for pod in pods)
         self._switch_nodes = list(dict.fromkeys([str(pod.node) for pod in pods if pod.app in SWITCH_APPS]))
 
     def list_blockages(self) -> tuple[Blockage, ...]:
         current = [Blockage(obstacle, node, start, inf) for (obstacle, node), start in self._open.items()]
-        return (*self._ended, *current)
+        return (*self._ended, *current, *self._connection.hangs)
 
     def update(self, now: float) -> None:
         # A command in an ovs-ovn pod can correct its addresses without an event.
         if self._open or self._event_count != len(self._kube.events):
             self._scan_pods()
+        self._connection.update(now, self._controllers)
         current = self._stopped
         for addresses, nodes in self._nodes_by_remote.items():
             if self._lacks_serving_member(addresses):
@@ -64,7 +69,8 @@ class PodNetworkWatch:
         self._event_count = len(self._kube.events)
         pods = self._list_working_pods()
         self._stopped, self._nodes_by_remote = [], {}
-        if self._needs_controller and not any(pod.controller == CONTROLLER for pod in pods):
+        self._controllers = [pod for pod in pods if pod.controller == CONTROLLER]
+        if self._needs_controller and not self._controllers:
             self._stopped.append((Obstacle.NO_CONTROLLER, ""))
         switches = {pod.node: pod for pod in pods if pod.app in SWITCH_APPS}
         for name in self._switch_nodes:

@@ -399,7 +399,7 @@ class ScriptRun:
             skipped_command=self.describe_skipped_command(),
             switch_restarts=self.judged.switch_restarts,
             ends_without_quorum=has_lost_quorum,
-            new_pod_wait=pod_network.find_longest_wait(history),
+            new_pod_wait=pod_network.find_longest_wait(history, self.repaired_at),
             ends_without_service=has_lost_quorum or needed_repair or bool(end.unserved and not self.is_cut_short),
         )
 

@@ -44,6 +44,7 @@ def test_each_unhealthy_condition_produces_only_its_own_finding(name: str) -> No
     checks = findings(name)
     # An incomplete or reverted change also causes drift.
     others = {"HALFWAY", "DRIFT"} if name in ("HALFWAY", "old-configuration") else set()
+    others |= {"ALIVE"} if name == "controller-may-hang" else set()  # The hang needs a lost member.
     assert {check.id for check in checks} == {name, *others}, [check.seen for check in checks]
     for check in (finding for finding in checks if finding.id == name):
         assert (check.verdict == REFUSED) == BY_ID[name].blocks_plans

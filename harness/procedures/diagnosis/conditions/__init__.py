@@ -84,6 +84,7 @@ CATALOGUE: tuple[Condition, ...] = (
         nodes.detect_member_not_in_node_ips,
     ),
     *(quorum.detect_missing_connection, quorum.detect_missing_northd, new_pods.detect_inactive_northd),
+    new_pods.detect_controller_hang,
     *(clients.detect_blocked_port, clients.detect_unchecked_ports),
     storage.detect_unchecked_space,
     *(logged_faults.detect_recent_error, logged_faults.detect_possible_error, logged_faults.detect_unread_logs),

@@ -4,11 +4,13 @@
 ``verify``. The conditions for the address lists are ``no-northd`` and ``client-cannot-connect``.
 """
 
+import math
 from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Workload, health, pod_network
 from harness.cluster.client_lists import is_write_client
+from harness.cluster.controller_hang import find_suspected_hang
 from harness.cluster.names import CONTROLLER
 from harness.cluster.northd_report import NorthdReport
 from harness.cluster.preflight import WARN, Check, Omission
@@ -117,6 +119,28 @@ def _count_ready_pods(workload: Workload) -> tuple[str, ...]:
     return (f"{workload.ref}: {workload.ready} of {workload.replicas} replicas are Ready",)
 
 
+@condition("controller-may-hang", blocks_plans=False)
+def detect_controller_hang(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn that kube-ovn-controller probably still waits for a lost leader of nb. No query can confirm that."""
+    if (hang := find_suspected_hang(view)) is None:
+        return
+    node, names = view.name_at(hang.host), [pod.name for pod in hang.pods]
+    if len(names) == 1:
+        todo = f"delete the pod {names[0]}, so that its successor connects to the new leader"
+    else:
+        todo = f"delete the pods of {CONTROLLER}; only the holder of its Lease hangs, and the others are on standby"
+    # Without --wait=false, kubectl would wait forever for a pod on the lost node.
+    selection = " ".join(map(word, names)) or f"-l app={CONTROLLER} --wait=false"
+    yield Observation(
+        f"{CONTROLLER} probably hangs, because the former leader of nb on {node} stopped responding",
+        "it keeps its connection to that server, so new pods get no network until the server responds "
+        f"or the controller exits, which takes up to {math.ceil(hang.max_seconds / 60)} minutes from the loss",
+        todo,
+        (f"kubectl delete pod -n {word(view.namespace)} {selection}",),
+        (f"nb: an election followed the last message from {node}, {hang.seconds_ago:.0f} s ago",),
+    )
+
+
 _ALLOWING_CHANGES = (detect_missing_northd, detect_stopped_controller, detect_stopped_switches)
 
 CHANGE_ALLOWED_IDS = tuple(allowing.id for allowing in _ALLOWING_CHANGES)
@@ -126,4 +150,5 @@ CHANGE_ALLOWED_IDS = tuple(allowing.id for allowing in _ALLOWING_CHANGES)
 def detect_warnings(view: ClusterView) -> list[Check]:
     """Return the findings about new pods that do not block a plan, as warnings for its preflight checks."""
     warnings = [replace(check, verdict=WARN) for allowing in _ALLOWING_CHANGES for check in allowing.detect(view)]
+    warnings += detect_controller_hang.detect(view)
     return warnings + [check for check in detect_inactive_northd.detect(view) if check.verdict == WARN]
