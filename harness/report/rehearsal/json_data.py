@@ -99,6 +99,8 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "secondsWithoutMajority": summary.without,
         "endsWithoutQuorum": summary.ends_without_quorum,
         "stallsUntilRepair": summary.stalls_until_repair,
+        "newPodWaitSeconds": summary.new_pod_wait,
+        "endsWithoutService": summary.ends_without_service,
         "switchRestarts": serialize_restarts(summary.switch_restarts),
         "explanation": summary.explanation.as_dict() if summary.explanation is not None else None,
         "story": [{"at": event.at, "what": event.text} for event in summary.story],
