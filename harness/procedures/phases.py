@@ -31,15 +31,21 @@ def list_phases(plan: Plan) -> tuple[PlanPhase, ...]:
 
 def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
     """Return the phase of each step. The ``roll`` phase (restarting pods) can occur both before and after a kick."""
-    first_change = next((number for number, step in enumerate(steps) if not step.read_only), len(steps))
     recovery_steps = [number for number, step in enumerate(steps) if step.phase is PlanPhase.RECOVER]
     if any(not steps[number].read_only for number in recovery_steps):
-        ends = {
-            PlanPhase.CHECK: recovery_steps[0],
-            PlanPhase.RECOVER: recovery_steps[-1] + 1,
-            PlanPhase.CLEAN_UP: len(steps),
-        }
-        return tuple(next(phase for phase, end in ends.items() if number < end) for number in range(len(steps)))
+        phase_ends = [
+            (PlanPhase.CHECK, recovery_steps[0]),
+            (PlanPhase.RECOVER, recovery_steps[-1] + 1),
+            (PlanPhase.CLEAN_UP, len(steps)),
+        ]
+    else:
+        phase_ends = _list_phase_ends(steps)
+    return tuple(next(phase for phase, end in phase_ends if number < end) for number in range(len(steps)))
+
+
+def _list_phase_ends(steps: Sequence[Step]) -> list[tuple[PlanPhase, int]]:
+    """Return the phases of a membership change, each with the index after its last step, or 0 if it has none."""
+    first_change = next((number for number, step in enumerate(steps) if not step.read_only), len(steps))
     roll_steps = _find_roll_steps(steps)
     kick_steps = [number for number, step in enumerate(steps) if step.phase is PlanPhase.KICK]
     rolls_before_kick = [number for number in roll_steps if not kick_steps or number < kick_steps[0]]
@@ -47,7 +53,7 @@ def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
     # A new node that joins after the restarts has its own phase.
     joins = [number for number, step in enumerate(steps) if isinstance(step, AwaitVoter)]
     end_of_join = joins[-1] + 1 if joins and roll_steps and roll_steps[0] < joins[-1] else 0
-    phase_ends = [
+    return [
         (PlanPhase.CHECK, first_change),
         (PlanPhase.KICK, 0 if rolls_before_kick else end_of_kicks),
         (PlanPhase.PREPARE, roll_steps[0] if roll_steps else 0),
@@ -58,7 +64,6 @@ def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
         (PlanPhase.JOIN, end_of_join),
         (PlanPhase.CLEAN_UP, len(steps)),
     ]
-    return tuple(next(phase for phase, end in phase_ends if number < end) for number in range(len(steps)))
 
 
 def _find_roll_steps(steps: Sequence[Step]) -> list[int]:
