@@ -46,33 +46,12 @@ from harness.report.run_outcome import RunOutcome
 from harness.runner import Progress
 from harness.runner.election_timers import TimerOverride
 from harness.runner.executor_wrapper import ExecutorWrapper
+from harness.runner.transient_checks import find_restart_backoff, is_refused_temporarily
 from harness.runner.write_probe import WriteProbe
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
     from harness.executors.kube.lease import LeaseLock
-
-TRANSIENT_CHECKS = (
-    "LEADER",
-    "MAJORITY",
-    "PODS",
-    "ALIVE",
-    "Q-STRICT",
-    "ROLLOUT",
-    "leader-alone",
-    "no-connection",
-    "pending-addition",
-    access.EXEC_FAILED,
-)
-"""The IDs of the preflight checks that can fail temporarily, for example during an election or a pod restart."""
-SETTLE_TIMEOUT = 90.0
-"""Seconds that a resumed run waits for the preflight checks in :data:`TRANSIENT_CHECKS` to pass."""
-
-RESTART_BACKOFF = 300.0
-"""The kubelet's longest CrashLoopBackOff delay, in seconds.
-
-If the pod of the joining member keeps restarting, a resumed run waits this much longer for it.
-"""
 
 _MAX_VIEW_SECONDS = 60.0
 """The time spent on planning after which the cluster is queried again."""
@@ -375,12 +354,8 @@ class LockedCluster:
                 is_current = self.executor.now() - viewed_at < _MAX_VIEW_SECONDS
                 if is_current and all(check.id != "LAST-COPY" for check in plan.refusals):
                     break
-            new = view.node(plan.new.node) if timeout and plan.new is not None else None
-            joining = new is not None and plan_checks.is_joining_member_restarting(view, new)
-            backoff = RESTART_BACKOFF if joining and any(check.id == "MEMBER" for check in plan.refusals) else 0.0
-            transient = (*TRANSIENT_CHECKS, "MEMBER") if backoff else TRANSIENT_CHECKS
-            is_transient = plan.refusals and all(check.id in transient for check in plan.refusals)
-            if not is_transient or self.executor.now() >= deadline + backoff:
+            backoff = find_restart_backoff(plan, view) if timeout else 0.0
+            if not is_refused_temporarily(plan, view) or self.executor.now() >= deadline + backoff:
                 return view, plan, files
             if not has_notified:
                 self._callbacks.on_message(f"waiting up to {timeout + backoff:.0f} s: {plan.refusals[0].seen}")

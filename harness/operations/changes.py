@@ -17,9 +17,9 @@ from harness.cluster.database_copy import with_backups
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
-from harness.errors import BadInput, ExitCode, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
+from harness.errors import BadInput, ExitCode, NothingToDo, StepFailed, StoppedSafe, WaitTimeout
 from harness.executor import Executor
-from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
+from harness.operations.apply import DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
 from harness.operations.custom.own_steps import Cleanup, explain_pending_steps, find_author
@@ -28,7 +28,6 @@ from harness.operations.history import (
     describe_run,
     find_run_to_resume,
     last_unfinished_run,
-    rollback_request,
     with_recorded_address,
 )
 from harness.operations.journals import read_run_record
@@ -36,7 +35,6 @@ from harness.operations.run_progress import REBUILD_VERBS
 from harness.operations.settings import RunSettings
 from harness.operations.unfinished_runs import (
     find_deleted_new_node,
-    find_deleted_old_node,
     resume_advice,
     update_record,
 )
@@ -47,7 +45,8 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules.client_ports import probe_until_open
 from harness.report.run_outcome import RunOutcome
-from harness.runner.runner import procedure_option
+from harness.runner.rollback import require_old_node, roll_back, rollback_request
+from harness.runner.transient_checks import SETTLE_TIMEOUT
 from harness.util.quoting import word
 
 AT_SAFE_POINT = "the cluster is at a safe point"
@@ -273,7 +272,7 @@ def abort_inactive_run(
             ):
                 return result
             if back and not record.back:
-                _require_old_node(record, current)
+                require_old_node(record, current)
             record = _update_record(record, current, notify)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
             result = _abort(locked, record, recorded, notify, back=back, accept_stall=accept_stall, reconcile=reconcile)
@@ -307,11 +306,11 @@ def _abort(
             outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=True)
         elif back:
             rollback = replace(rollback_request(record, accept_stall), reconcile=reconcile)
-            outcome = _roll_back(locked, recorded, rollback, notify)
+            outcome = roll_back(locked, recorded, rollback, notify)
         elif _is_at_safe_point(locked, recorded):
             locked.restore_election_timers()
-            locked.warn_about_stopped_monitor(locked.executor.view(), record)
-            notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
+            locked.warn_about_stopped_monitor(view := locked.executor.view(), record)
+            notify(f"{AT_SAFE_POINT}; {resume_advice(record, view)}")
             return ChangeResult(ResultKind.SAFE_POINT)
         else:
             outcome = locked.run_plan(
@@ -324,7 +323,7 @@ def _abort(
     except NothingToDo as done:
         return _report_final_members(locked, record, done, notify)
     if isinstance(outcome.error, StoppedSafe):
-        notify(f"{outcome.error.seen}; {resume_advice(record)}")
+        notify(f"{outcome.error.seen}; {resume_advice(record, locked.executor.view())}")
         return ChangeResult(ResultKind.SAFE_POINT, outcome)
     return ChangeResult(ResultKind.PLAN_RAN, outcome)
 
@@ -356,7 +355,7 @@ def _clean_up(
     if result.kind is not ResultKind.NOTHING_TO_DO:
         return result
     if not is_closed:
-        notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
+        notify(f"{AT_SAFE_POINT}; {resume_advice(record, locked.executor.view())}")
         return ChangeResult(ResultKind.SAFE_POINT)
     require_health(locked)
     return result
@@ -407,51 +406,10 @@ def _require_new_node(record: RunRecord, view: ClusterView) -> None:
         )
 
 
-def _require_old_node(record: RunRecord, view: ClusterView) -> None:
-    """Raise :class:`Refused` if the run cannot be rolled back because the node that it removes was deleted."""
-    if (name := find_deleted_old_node(record, view)) and not record.is_address_only:
-        raise Refused(
-            f"cannot roll back {record.description}: node {name} was deleted",
-            why="the node would have to rejoin as a member",
-            todo=f"finish the run: ovnswap resume{procedure_option(record.procedure)}",
-        )
-
-
 def _is_at_safe_point(locked: LockedCluster, request: PlanRequest) -> bool:
     view = locked.executor.view()
     plan = build_plan(request, view, locked.executor.files)
     return not plan.refusals and plan.is_safe_to_leave(view)
-
-
-def _roll_back(
-    locked: LockedCluster, forward: PlanRequest, rollback: PlanRequest, notify: Callable[[str], None]
-) -> RunOutcome:
-    """Roll back a run. If the current state allows no rollback, first continue the run until it does.
-
-    Raises :class:`Refused` if the node that would have to rejoin is not Ready.
-    """
-
-    def can_roll_back(view: ClusterView, _plan: Plan | None = None) -> bool:
-        try:
-            return not build_plan(rollback, view, locked.executor.files).refusals
-        except OvnswapError as error:
-            return isinstance(error, NothingToDo)
-
-    if not can_roll_back(view := locked.executor.view()):
-        rejoining = view.node(rollback.spare or rollback.node) if rollback.verb != PlanVerb.REMOVE else None
-        if rejoining is not None and not rejoining.ready:
-            problem = f"cannot roll back {forward.description}: {rejoining.name} is not Ready"
-            todo = f"start {rejoining.name}, then: ovnswap abort --rollback; or finish the run: ovnswap resume"
-            raise Refused(problem, why="the node would have to rejoin as a member", todo=todo)
-        if rollback.verb != PlanVerb.ADD and view.node(rollback.node) is None:
-            # The run cannot continue without its new node, so only wait for the rollback's preflight checks.
-            return locked.run_plan(rollback, timeout=SETTLE_TIMEOUT, back=True)
-        notify("a rollback is not possible from the current state, so the run first continues until it is")
-        until = "a rollback is possible"
-        outcome = locked.run_plan(forward, should_stop=can_roll_back, until=until, timeout=SETTLE_TIMEOUT)
-        if not isinstance(outcome.error, StoppedSafe) or locked.was_stopped_on_request:
-            return outcome
-    return locked.run_plan(rollback, back=True)
 
 
 def mark_done(locked: LockedCluster, record: RunRecord) -> None:

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import run_record
 from harness.cluster.database_copy import with_backups
-from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName, can_roll_back
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb
 from harness.cluster.run_record import ABORTED, NO_EFFECT, RUNNING, RunRecord
-from harness.errors import BadInput, NothingToDo, OvnswapError
+from harness.errors import NothingToDo, OvnswapError
 from harness.operations import connection
 from harness.operations.unfinished_runs import RunState, classify_run, classify_without_plan, with_inferred_address
 from harness.procedures.request import PlanRequest
@@ -20,28 +20,6 @@ if TYPE_CHECKING:
 
 SCRIPT_COMMAND = "sh plan.sh"
 """The ``command`` value of a run record that was written by an exported shell script (``plan -f plan.sh``)."""
-
-
-def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanRequest:
-    """Return the request that restores the previous membership. Raise :class:`BadInput` if there is no rollback."""
-    if not can_roll_back(record.verb, record):
-        why = "it repairs a database, and does not add or remove a node"
-        if record.verb in MEMBERSHIP_VERBS:
-            why = f"no node has the address {record.node} anymore"
-        raise BadInput(f"cannot roll back {record.description}", why=why, todo="finish the run: ovnswap resume")
-    verb = {"remove": "add", "add": "remove"}.get(record.verb, record.verb)
-    node, spare = (record.spare, record.node) if record.spare else (record.node, "")
-    return PlanRequest(
-        ProcedureName.GUARDED,
-        verb,
-        node,
-        spare,
-        accept_stall or record.accept_stall,
-        at_once=record.at_once,
-        defer_ovs_restart=record.defer_ovs_restart,
-        fewest_restarts=record.fewest_restarts,
-        node_address=record.spare_address if record.spare else record.node_address,
-    )
 
 
 def describe_run(record: RunRecord) -> str:

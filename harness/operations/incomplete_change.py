@@ -9,19 +9,20 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, run_record
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import Advice
-from harness.cluster.procedure_names import PlanVerb, can_roll_back
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.errors import NeedsAccess, NothingToDo, OvnswapError
 from harness.operations import connection
 from harness.operations.custom.own_steps import find_author
-from harness.operations.history import SCRIPT_COMMAND, describe_run, is_script_running, rollback_request
-from harness.operations.unfinished_runs import RunState, classify_run, find_deleted_old_node, update_record
+from harness.operations.history import SCRIPT_COMMAND, describe_run, is_script_running
+from harness.operations.unfinished_runs import RunState, classify_run, update_record
 from harness.procedures.advice.remedy import Remedy, describe_impasse
 from harness.procedures.advice.returning_members import compact_before_start
 from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.custom.own_steps import PendingSteps
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.report.status import IncompleteChange
+from harness.runner.rollback import can_offer_rollback, is_rollback_allowed, rollback_request
 from harness.runner.runner import procedure_option
 from harness.util.phrases import join_names
 from harness.util.quoting import word
@@ -103,7 +104,7 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
         fix = compact_before_start(view, Remedy(first))
         seen = f"{describe_run(record)}; {state}"
         return IncompleteChange(seen, "ovnswap resume", nodes=all_nodes, first=fix.text, commands=fix.commands)
-    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if _is_reversible(record, view) else ()
+    rollback = (f"or roll back:  ovnswap abort --rollback{option}",) if can_offer_rollback(record, view) else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
     change = IncompleteChange(f"{describe_run(record)}; {state}", f"ovnswap resume{option}", rollback, nodes=nodes)
     if obstacle is None:
@@ -114,9 +115,9 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
 
 def _find_fallback(record: RunRecord, view: ClusterView, read_files: FileInspector) -> str:
     """Return the rollback command if the run has lost its new node and a rollback works without it, or else ""."""
-    if not (_is_new_node_lost(record, view) and _is_reversible(record, view)):
+    if not (_is_new_node_lost(record, view) and can_offer_rollback(record, view)):
         return ""
-    if not _is_rollback_allowed(record, view, read_files):
+    if not is_rollback_allowed(rollback_request(record), view, read_files):
         return ""
     return f"ovnswap abort --rollback{procedure_option(find_author(record))}"
 
@@ -127,24 +128,6 @@ def _is_new_node_lost(record: RunRecord, view: ClusterView) -> bool:
         return False
     node = view.node(record.spare or record.node)
     return node is None or not node.ready
-
-
-def _is_rollback_allowed(record: RunRecord, view: ClusterView, read_files: FileInspector) -> bool:
-    """Check whether the plan that rolls ``record`` back passes its preflight checks."""
-    try:
-        return not build_plan(rollback_request(record), view, read_files).refusals
-    except NothingToDo:
-        return True
-    except OvnswapError:
-        return False
-
-
-def _is_reversible(record: RunRecord, view: ClusterView) -> bool:
-    """Check whether ``record`` can be rolled back now. An old node that is down or deleted cannot rejoin."""
-    old = view.node(record.node) if record.verb != PlanVerb.ADD and not record.back else None
-    if old is not None and not old.ready:
-        return False
-    return can_roll_back(record.verb, record) and not find_deleted_old_node(record, view)
 
 
 def _describe_cleanup(record: RunRecord) -> str:

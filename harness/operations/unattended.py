@@ -12,14 +12,16 @@ from harness.cluster import run_record
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName, can_roll_back
 from harness.cluster.run_record import DONE, RunRecord
 from harness.errors import BadInput, ExitCode, Interrupted, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
-from harness.operations.apply import SETTLE_TIMEOUT, LockedCluster, lock_cluster
+from harness.operations.apply import LockedCluster, lock_cluster
 from harness.operations.callbacks import Callbacks
 from harness.operations.changes import ChangeResult, ResultKind, mark_done, require_health, validate_request
 from harness.operations.connection import ClusterRef
-from harness.operations.history import describe_run, rollback_request, with_recorded_address
+from harness.operations.history import describe_run, with_recorded_address
 from harness.operations.settings import RunSettings
 from harness.procedures.request import PlanRequest
 from harness.report.run_outcome import RunOutcome
+from harness.runner.rollback import rollback_request
+from harness.runner.transient_checks import SETTLE_TIMEOUT
 
 
 def apply_unattended(

@@ -14,7 +14,7 @@ from enum import Enum
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK
-from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, can_roll_back
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb
 from harness.cluster.run_record import KICKED, PREPARED, RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
@@ -24,6 +24,7 @@ from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.planning import lookup
 from harness.procedures.recovery.facts import CopyChoice
 from harness.procedures.request import PlanRequest, build_reference_plan
+from harness.runner.rollback import can_offer_rollback
 from harness.runner.runner import procedure_option
 
 
@@ -72,10 +73,10 @@ def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
     return without_returned_nodes(record, view)
 
 
-def resume_advice(record: RunRecord) -> str:
+def resume_advice(record: RunRecord, view: ClusterView) -> str:
     """Return the commands that resume or roll back an incomplete run."""
     option = procedure_option(find_author(record))
-    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record) else ""
+    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_offer_rollback(record, view) else ""
     return f"to resume: ovnswap resume{option}{rollback}"
 
 
@@ -126,12 +127,6 @@ def with_inferred_address(record: RunRecord, view: ClusterView) -> RunRecord:
     if record.members and deleted == {record.node} and len(addresses) == 1:
         return replace(record, node_address=addresses[0])
     return record
-
-
-def find_deleted_old_node(record: RunRecord, view: ClusterView) -> str:
-    """Return the node that the run removes if its Node object no longer exists, or else ""."""
-    is_removal = record.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE)
-    return record.node if is_removal and view.node(record.node) is None else ""
 
 
 def find_deleted_new_node(record: RunRecord, view: ClusterView) -> str:

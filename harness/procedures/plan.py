@@ -19,7 +19,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Versions, Workload
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.procedure_names import ProcedureName, can_roll_back
 from harness.errors import BadInput, parsing_file
 from harness.migrations import upgrade_plan
 from harness.procedures.custom.roll_arguments import complete_roll_steps
@@ -192,6 +192,11 @@ class Plan:
         target = self.old or self.new
         assert target is not None, "a plan must have an old or a new node"
         return target
+
+    @property
+    def has_rollback(self) -> bool:
+        """Whether the operation has a reverse operation. Only a rehearsal of the rollback shows that it works."""
+        return (self.old or self.new) is not None and can_roll_back(self.verb, self.target)
 
     @property
     def digest(self) -> str:

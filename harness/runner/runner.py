@@ -15,7 +15,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order, roll
 from harness.cluster.backups.restore_records import InstalledCluster
 from harness.cluster.preflight import Advice
 from harness.cluster.problems import HealthProblem, Symptom, find_unlabeled_member
-from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName, can_roll_back
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.cluster.sizes import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
@@ -715,8 +715,9 @@ class Runner:
         if not self._has_changed_cluster:
             return ""
         plan = self._plan
-        is_reversible = (plan.old or plan.new) is not None and can_roll_back(plan.verb, plan.target)
-        rollback = f"; to roll back: ovnswap abort --rollback{procedure_option(plan.author)}" if is_reversible else ""
+        rollback = (
+            f"; to roll back: ovnswap abort --rollback{procedure_option(plan.author)}" if plan.has_rollback else ""
+        )
         return f"to resume: ovnswap resume{procedure_option(plan.author)}{rollback}"
 
     def _finish(

@@ -13,14 +13,15 @@ from harness.cluster.run_record import RunRecord, dump, load
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.executor import Reply
 from harness.operations.changes import AT_SAFE_POINT
-from harness.operations.history import rollback_request
 from harness.operations.unfinished_runs import resume_advice
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.durations import Durations, estimate_durations
+from harness.runner.rollback import rollback_request
 from harness.runner.write_probe import WriteProbe
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions, numbers_in
 from tests.support.operations.operators import Operators
+from tests.support.views import healthy
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
@@ -210,7 +211,7 @@ def test_rollback_is_rejected_if_old_node_was_deleted() -> None:
     record = RunRecord("kube-1", "replace", "172.18.0.4", SPARE, node_address="172.18.0.4")
     with pytest.raises(BadInput, match=r"\(.*172\.18\.0\.4.*\) -> .*ovnswap resume"):
         rollback_request(record)
-    assert re.findall(r"ovnswap (\w+)", resume_advice(record)) == ["resume"]
+    assert re.findall(r"ovnswap (\w+)", resume_advice(record, healthy(3).view())) == ["resume"]
 
 
 def kill_during_rollback(operators: Operators, step: str) -> None:
@@ -259,6 +260,12 @@ def test_rollback_is_refused_if_old_node_is_down(operators: Operators) -> None:
     assert (lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)) == before
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
     assert members(operators) == {FIRST, THIRD, SPARE}
+
+
+def test_abort_suggests_rollback_only_if_old_node_can_rejoin() -> None:
+    record = RunRecord("kube-1", "remove", OLD)
+    assert "abort --rollback" in resume_advice(record, healthy(3).view())
+    assert "abort --rollback" not in resume_advice(record, healthy(3).kill(OLD).view())
 
 
 def test_resume_accepts_reconcile_option_that_refusal_suggests(operators: Operators) -> None:

@@ -11,12 +11,12 @@ from harness.cluster import CENTRAL, DATABASES, Versions, health, nb_leader, run
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.sizes import DatabaseSizes
 from harness.errors import BadInput, ExitCode
-from harness.operations.history import rollback_request
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import AwaitVoter, Remove, RollNextPod, Scale, SetEnv
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.runner import Runner
+from harness.runner.rollback import rollback_request
 from tests.support.cli import ovnswap
 from tests.support.cluster_descriptions import build_cluster
 from tests.support.views import names_of

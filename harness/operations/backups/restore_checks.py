@@ -45,7 +45,7 @@ def check_unfinished_change(plan: Plan, view: ClusterView, inspect_files: FileIn
         return plan
     if classify_run(record, view, inspect_files) is not RunState.OPEN:
         return plan
-    change = UnfinishedChange(clean(record.description), resume_advice(record))
+    change = UnfinishedChange(clean(record.description), resume_advice(record, view))
     seen = f"the run to {change.description} is unfinished"
     if plan.verb == PlanVerb.RESTORE and (obstacle := _find_obstacle(plan, record, view)):
         # This refusal replaces the others, whose advice does not take the unfinished run into account.

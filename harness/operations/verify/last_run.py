@@ -50,7 +50,7 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
     """Check that no run has work left, and that the members and the backups match the last change."""
     record = view.unfinished_run
     if record is not None and (change is not None or record.replaced_databases):
-        return [_report_unfinished(record, change)]
+        return [_report_unfinished(record, view, change)]
     last = next((run for run in reversed(view.runs) if run.state not in (ABORTED, CONTINUED)), None)
     if last is None:
         return [Check(RUN, OK, "no run is unfinished" if view.runs else "no runs are recorded in this cluster")]
@@ -64,11 +64,11 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
     return [*members, *(check for run in runs for check in _check_backups(run))]
 
 
-def _report_unfinished(record: RunRecord, change: IncompleteChange | None) -> Check:
+def _report_unfinished(record: RunRecord, view: ClusterView, change: IncompleteChange | None) -> Check:
     if change is not None and change.live:
         return Check(RUN, REFUSED, f"{describe_run(record)}: the run is in progress", todo=change.command)
     # A restore that has not changed any data is closed instead of resumed. A lost new node needs a rollback.
-    todo = resume_advice(record)
+    todo = resume_advice(record, view)
     if change is not None and (record.verb == PlanVerb.RESTORE or change.fallback):
         todo = change.next_command
     return Check(RUN, REFUSED, f"{describe_run(record)}: the run is unfinished", todo=todo)
