@@ -114,7 +114,8 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         "points"
     )
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
-    baseline = record_baseline(request.case, origin.view)
+    has_decision = options.form != "json" or options.report is not None
+    baseline = record_baseline(request.case, origin.view, with_rollback=has_decision)
     with stop_on_signals() as stop:
         with worker_pool.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in scope_lines(replace(request, pool=pool), cases):

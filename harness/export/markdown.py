@@ -10,7 +10,9 @@ from harness.export.commands import CommandLine, step_commands
 from harness.export.markers import plan_marker, step_marker
 from harness.export.rollback import (
     Rollback,
+    count_steps_with_rollback,
     describe_reverse_plan_limits,
+    describe_simulation,
     find_rollbacks,
     format_reverse_commands,
     format_spare_commands,
@@ -20,15 +22,16 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.steps import RollNextPod
 from harness.rehearsal.durations import estimate_durations
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal
 from harness.report.layout import HELM_COMMAND
 from harness.report.plan_impact import (
     CLUSTER_OPTIONS,
-    describe_lasting_effects,
     describe_manual_steps,
     format_duration,
     format_workload_impact,
 )
 from harness.report.plan_text import describe_hazards
+from harness.report.rollback_text import describe_lasting_effects
 from harness.report.status_text import check_lines
 from harness.report.wording import LOWEST_TOLERANCE, TOLERANCE, format_lowest_tolerance, format_tolerance, subject
 from harness.util.markdown_text import escape_markdown, format_inline_code
@@ -42,7 +45,13 @@ _STALL_ADVICE = (
 
 
 def render_runbook(
-    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: str = "", stalls: tuple[float, ...] = ()
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    view: ClusterView,
+    lab: str = "",
+    stalls: tuple[float, ...] = (),
+    *,
+    rollback: RollbackRehearsal = NOT_REHEARSED,
 ) -> str:
     """Return the complete Markdown document. ``lab`` names the lab that the plan is for, if any.
 
@@ -60,7 +69,7 @@ def render_runbook(
     out += [f"- Note: {_format_prose(note)}" for note in describe_hazards(rows)]
     out += [f"- Check: {_format_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Requested by: ____ Approved by: ____ Change: ____ Time: ____", ""]
-    for title, lines in change_request_sections(plan, rows, view, stalls).items():
+    for title, lines in change_request_sections(plan, rows, view, stalls, rollback=rollback).items():
         out += [f"### {title}", ""]
         out += [*(f"- {_format_prose(line)}" for line in lines), ""]
     out += _safety_section(plan)
@@ -68,7 +77,7 @@ def render_runbook(
     out += ["### Verify the cluster", "", "\n\n".join(identity.describe_check()), ""]
     out += ["```bash", *identity.format_check(), "```", ""]
     out += [plan_marker(plan), ""]
-    commands, rollbacks = step_commands(plan.steps, view), find_rollbacks(plan, view)
+    commands, rollbacks = step_commands(plan.steps, view), find_rollbacks(plan, view, rollback)
     steps = zip(rows, commands, rollbacks, strict=True)
     for number, part in enumerate(steps, start=1):
         out += _step_section(number, *part, view)
@@ -149,13 +158,18 @@ def _step_section(
 
 
 def change_request_sections(
-    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, stalls: tuple[float, ...] = ()
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    view: ClusterView,
+    stalls: tuple[float, ...] = (),
+    *,
+    rollback: RollbackRehearsal = NOT_REHEARSED,
 ) -> dict[str, list[str]]:
     """Return the plain-text lines of each change request section, by title. Commands are enclosed in backticks."""
     arguments = replace(PlanRequest.from_plan(plan), at_once=0).quoted_arguments
     return {
         "Impact": [*_impact_lines(plan, rows, view, stalls)],
-        "Rollback": _format_runbook_rollback(plan, view),
+        "Rollback": _format_runbook_rollback(plan, view, rollback),
         "Validity": [
             "The check results are valid until the cluster is changed or a server fails.",
             "In the commands, NAME is your kubeconfig context, and UID is the UID of its kube-system namespace.",
@@ -171,18 +185,21 @@ def change_request_sections(
     }
 
 
-def _format_runbook_rollback(plan: Plan, view: ClusterView) -> list[str]:
+def _format_runbook_rollback(plan: Plan, view: ClusterView, rehearsal: RollbackRehearsal) -> list[str]:
     """Return the lines that explain how to undo the runbook's commands. They leave no run record for ``abort``."""
-    lines = ["This plan cannot be rolled back. If it is interrupted, continue with the step at which it stopped."]
-    if commands := format_reverse_commands(plan, "rollback.md"):
+    lines = ["This runbook has no rollback. If it is interrupted, continue with the step at which it stopped."]
+    if count_steps_with_rollback(plan, rehearsal):
+        commands = format_reverse_commands(plan, "rollback.md")
         lines = [
             "To restore the previous members, follow the rollback of the last step that you started.",
             f"To run the reverse plan, create it with `{' && '.join(commands)}`, and follow rollback.md.",
-            *describe_reverse_plan_limits(plan, view),
+            *describe_reverse_plan_limits(plan, view, rehearsal),
         ]
     if commands := format_spare_commands(plan, view, "spare.md"):
         lines.append(f"To use another spare, run `{' && '.join(commands)}` with its name, and follow spare.md.")
-    return [*lines, *describe_lasting_effects(plan)]
+    if plan.has_rollback:
+        lines.append(" ".join(describe_simulation(rehearsal)))
+    return [*lines, *describe_lasting_effects(plan, rehearsal)]
 
 
 def _impact_lines(

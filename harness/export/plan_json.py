@@ -9,16 +9,23 @@ from harness.export.rollback import find_rollbacks, format_standalone
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.steps import Step
 from harness.procedures.switch_forecast import forecast_switch_restarts
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal
 from harness.report.switch_text import serialize_restarts
 
 
 def plan_data(
-    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    view: ClusterView,
+    source: str,
+    assumptions: Sequence[str],
+    *,
+    rehearsal: RollbackRehearsal = NOT_REHEARSED,
 ) -> dict[str, Any]:
     """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` of each step."""
     commands, undo = (
         build_step_commands(plan.steps, view),
-        [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view)],
+        [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view, rehearsal)],
     )
     forecast = [
         {

@@ -20,7 +20,9 @@ from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
-from harness.report.plan_impact import CLUSTER_OPTIONS, count_reversible_steps
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal, list_retiring_steps
+from harness.report.plan_impact import CLUSTER_OPTIONS
+from harness.report.rollback_text import describe_trials
 from harness.util.quoting import clean
 
 _RUN_REVERSE_PLAN = "run the reverse plan"
@@ -48,12 +50,12 @@ class Rollback:
         return bool(self.command) or self.needs_reverse_plan
 
 
-def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
+def find_rollbacks(plan: Plan, view: ClusterView, rehearsal: RollbackRehearsal = NOT_REHEARSED) -> tuple[Rollback, ...]:
     """Return the rollback of each step. ``view`` is the cluster view that the plan is based on."""
-    reversible = count_reversible_steps(plan)
+    reversible = count_steps_with_rollback(plan, rehearsal)
     commands = _build_undo_commands(plan, view)
     refusals = (_find_steps_before_join(plan, view), _find_steps_without_reverse_plan(plan, view, reversible))
-    with_spare = _find_steps_with_spare(plan, view) if reversible == len(plan.steps) else range(0)
+    with_spare = _find_steps_with_spare(plan, view)
     rollbacks, has_changed_cluster = [], False
     for index, step in enumerate(plan.steps):
         has_changed_cluster = has_changed_cluster or _needs_rollback(step)
@@ -77,9 +79,37 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
     return tuple(rollbacks)
 
 
+def count_steps_with_rollback(plan: Plan, rehearsal: RollbackRehearsal) -> int:
+    """Return the number of leading steps for which an export prints a rollback.
+
+    After a step that retires a node, the export offers a rollback only if that has worked in ``rehearsal``.
+    """
+    if not plan.has_rollback:
+        return 0
+    unproven = [number for number in list_retiring_steps(plan) if not rehearsal.has_passed_after(number)]
+    if not unproven:
+        return len(plan.steps)
+    last = unproven[0] - 1
+    if plan.author == ProcedureName.GUARDED:
+        return last
+    # The operator of another procedure continues through the last of these steps, so the reverse plan must start there.
+    trial = rehearsal.find_trial(last)
+    return last if trial is not None and trial.has_passed and not trial.has_continued else 0
+
+
+def describe_simulation(rehearsal: RollbackRehearsal) -> list[str]:
+    """Return the sentences that state the results in ``rehearsal``. An export's own commands were not part of it."""
+    if not rehearsal.trials:
+        return describe_trials(rehearsal, "a rollback")
+    return [
+        *describe_trials(rehearsal, "ovnswap's own rollback"),
+        "The rollback commands of this file were not simulated.",
+    ]
+
+
 def format_reverse_commands(plan: Plan, export: str) -> tuple[str, ...]:
     """Return the commands that write the reverse plan to the file ``export``, or () if there is no reverse plan."""
-    if not count_reversible_steps(plan):
+    if not plan.has_rollback:
         return ()
     return (*_COLLECT_COMMANDS, f"ovnswap plan {_format_reverse_arguments(plan)} cluster.txt -f {export}")
 
@@ -96,7 +126,7 @@ def format_standalone(plan: Plan, rollback: Rollback) -> str:
 
 def format_spare_commands(plan: Plan, view: ClusterView, export: str) -> tuple[str, ...]:
     """Return the commands that plan the replacement of a failed new node, or () if no rollback refers to them."""
-    if count_reversible_steps(plan) < len(plan.steps) or not _find_steps_with_spare(plan, view):
+    if not _find_steps_with_spare(plan, view):
         return ()
     return (*_COLLECT_COMMANDS, _format_spare_command(plan, export))
 
@@ -107,9 +137,9 @@ def _format_spare_command(plan: Plan, export: str) -> str:
     return f"ovnswap plan {clean(request.quoted_arguments)} cluster.txt -f {export}"
 
 
-def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
+def describe_reverse_plan_limits(plan: Plan, view: ClusterView, rehearsal: RollbackRehearsal) -> list[str]:
     """Return the conditions under which the reverse plan cannot restore the previous members."""
-    reversible = count_reversible_steps(plan)
+    reversible = count_steps_with_rollback(plan, rehearsal)
     if not reversible:
         return []
     lines = []
@@ -126,7 +156,7 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
             f"which a cluster file does not show. In that case, run `{command}`."
         )
     if reversible < len(plan.steps):
-        lines.append(f"There is no rollback from step {reversible + 1} on, because the node then leaves Kubernetes.")
+        lines.append(f"This file has no rollback from step {reversible + 1} on, because that step retires the node.")
     if plan.author != ProcedureName.GUARDED:
         lines.append("The reverse plan uses ovnswap's own procedure, and undoes only the change of members.")
     return lines
@@ -196,6 +226,8 @@ def _find_steps_with_spare(plan: Plan, view: ClusterView) -> range:
 
     That is the only remedy if the old node is down too. It applies as soon as NODE_IPS lists the new node.
     """
+    if not plan.has_rollback or list_retiring_steps(plan):
+        return range(0)
     if plan.author != ProcedureName.GUARDED or plan.new is None or not _is_old_node_down(plan, view):
         return range(0)
     updates = (index for index, step in enumerate(plan.steps) if _sets_node_ips(step))

@@ -29,7 +29,9 @@ from harness.export.commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_a
 from harness.export.markers import script_data
 from harness.export.rollback import (
     Rollback,
+    count_steps_with_rollback,
     describe_reverse_plan_limits,
+    describe_simulation,
     find_rollbacks,
     format_reverse_commands,
     format_spare_commands,
@@ -55,6 +57,7 @@ from harness.procedures.steps import (
 from harness.procedures.steps.projection import project_views
 from harness.procedures.steps.repair import find_allowed_leaders
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal
 from harness.report.layout import wrap_command, wrap_text
 from harness.report.plan_text import format_tolerance, header_lines
 from harness.report.wording import execution_node
@@ -150,6 +153,8 @@ def render_script(
     view: ClusterView,
     durations: Durations = UNKNOWN_DURATIONS,
     lab: str = "",
+    *,
+    rollback: RollbackRehearsal = NOT_REHEARSED,
 ) -> str:
     """Return the complete script. ``lab`` names the lab that the plan is for, if any.
 
@@ -196,11 +201,12 @@ def render_script(
     body += ["case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", _PIN_CALL, *variables, ""]
     titles = (clean(row.step.title).translate(_JSON_SYNTAX) for row in rows)
     commands = tuple(f"{word(title)} {call}" for title, call in zip(titles, commands, strict=True))
-    body += _step_lines(plan, rows, commands, rollbacks=find_rollbacks(plan, view), durations=durations)
+    body += _step_lines(plan, rows, commands, rollbacks=find_rollbacks(plan, view, rollback), durations=durations)
     body += _final_lines(plan)
     text = "\n".join(body)
     usage = [
-        f"# {line}".rstrip() for line in ("", *_USAGE, "", *_rollback_lines(plan, view), *_unenforced_rule_lines(plan))
+        f"# {line}".rstrip()
+        for line in ("", *_USAGE, "", *_rollback_lines(plan, view, rollback), *_unenforced_rule_lines(plan))
     ]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
 
@@ -221,15 +227,16 @@ def _final_lines(plan: Plan) -> Iterator[str]:
     yield "}"
 
 
-def _rollback_lines(plan: Plan, view: ClusterView) -> Iterator[str]:
+def _rollback_lines(plan: Plan, view: ClusterView, rehearsal: RollbackRehearsal) -> Iterator[str]:
     """Yield the header lines that explain the steps' ``undo`` comments."""
-    if not (commands := format_reverse_commands(plan, "rollback.sh")):
+    if not count_steps_with_rollback(plan, rehearsal):
         return
     yield "To restore the previous members, follow the undo comment of the last step"
     yield "that has started. To run the reverse plan:"
-    for command in (*commands, "sh rollback.sh"):
+    for command in (*format_reverse_commands(plan, "rollback.sh"), "sh rollback.sh"):
         yield from (line[len("# ") :] for line in wrap_command(command, _COMMAND_INDENT))
-    for limit in describe_reverse_plan_limits(plan, view):
+    results = [clean(" ".join(describe_simulation(rehearsal)))] if rehearsal != NOT_REHEARSED else []
+    for limit in (*describe_reverse_plan_limits(plan, view, rehearsal), *results):
         yield from (line.removeprefix("# ") for line in wrap_text(limit, "# ", "# "))
     if commands := format_spare_commands(plan, view, "spare.sh"):
         yield "To use another spare, whose name replaces SPARE:"

@@ -10,7 +10,6 @@ import pickle
 import select
 import signal
 import time
-import warnings
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -26,6 +25,7 @@ from harness.rehearsal.faults.injection import DuePredicate
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.merged_runs import Ending, KnownEndings, can_merge
 from harness.rehearsal.single_run import RehearsalRun, RunState, RunSummary
+from harness.util.forking import fork
 
 type ResultsByCase = dict[Case, RunSummary | WaitTimeout]
 
@@ -111,7 +111,7 @@ class _SharedRun:
             self._pending.remove(case)
             read_fd, write_fd = os.pipe()
             shared_cpu = time.process_time() - self._cpu_start
-            if not (child_pid := _fork()):
+            if not (child_pid := fork()):
                 self._cpu_start, self._result_fd = -shared_cpu, write_fd
                 self._inherited_orders = len(known_orders)
                 os.close(read_fd)
@@ -162,17 +162,6 @@ class _SharedRun:
         with open(self._result_fd, "wb") as pipe:
             pickle.dump((summary, ending, new_orders), pipe)
         os._exit(0)
-
-
-def _fork() -> int:
-    """Fork without Python's warning that the child could deadlock on a lock that another thread holds.
-
-    Every worker has a second thread, and so has the progress bar. The child uses none of their locks, because it only
-    simulates and writes to its own pipe. With ``-W error``, the warning would fail the rehearsal.
-    """
-    with warnings.catch_warnings():
-        warnings.filterwarnings("ignore", r".*use of fork\(\) may lead to deadlocks", DeprecationWarning)
-        return os.fork()
 
 
 def _exit_when_reader_closes(pipe: int) -> None:

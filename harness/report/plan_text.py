@@ -16,9 +16,11 @@ from harness.procedures.steps import (
     SetEnv,
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal
 from harness.report.layout import WIDTH, align_columns, wrap_command, wrap_text
 from harness.report.plan_changes import Change, change_lines
 from harness.report.plan_impact import describe_manual_steps, format_duration
+from harness.report.rollback_text import describe_abort
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.wording import (
@@ -68,6 +70,7 @@ def plan_lines(
     details: bool = False,
     cluster_check: Sequence[StyledLine] = (),
     changes: Sequence[Change] = (),
+    rollback: RollbackRehearsal = NOT_REHEARSED,
 ) -> list[StyledLine]:
     """Format the header, the steps grouped by phase, and the digest.
 
@@ -78,6 +81,7 @@ def plan_lines(
     lines = header_lines(plan, rows, durations, lab, next_commands, details=details)
     if plan.refusals and not details:
         return lines
+    lines += _rollback_lines(plan, rollback)
     lines += _change_table(changes)
     if cluster_check:
         if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
@@ -101,6 +105,7 @@ def summary_lines(
     next_commands: Sequence[str] = (),
     *,
     changes: Sequence[Change] = (),
+    rollback: RollbackRehearsal = NOT_REHEARSED,
 ) -> list[StyledLine]:
     """Format a one-screen summary, with one line per phase and the steps after which it is unsafe to stop."""
     lines = header_lines(plan, rows, durations, lab, next_commands)
@@ -120,6 +125,7 @@ def summary_lines(
     lines += _labeled_lines(
         "stop", f"safe to stop after any step{f' except {format_ranges(unsafe)}' if unsafe else ''}"
     )
+    lines += _rollback_lines(plan, rollback)
     lines += _change_table(changes)
     head, *table = align_columns((PHASE_HEADINGS, *cells))
     lines += [
@@ -128,6 +134,13 @@ def summary_lines(
         *(StyledLine(line, "alarm" if NO_QUORUM in line else "step") for line in table),
     ]
     return [*lines, StyledLine(PHASES_LEGEND), StyledLine(SUMMARY_FOOTER), StyledLine(f"digest:  {plan.digest}")]
+
+
+def _rollback_lines(plan: Plan, rehearsal: RollbackRehearsal) -> list[StyledLine]:
+    if rehearsal == NOT_REHEARSED or plan.refusals:
+        return []
+    kind = "" if rehearsal.trials and all(trial.has_passed for trial in rehearsal.trials) else "warning"
+    return _labeled_lines("undo", " ".join(describe_abort(plan, rehearsal)), kind)
 
 
 def _change_table(changes: Sequence[Change]) -> list[StyledLine]:

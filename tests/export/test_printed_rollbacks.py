@@ -23,7 +23,8 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
 from harness.procedures.steps import AwaitVoter, RollNextPod
-from harness.report.rehearsal.page import build_rollback_section
+from harness.rehearsal.rollback import NOT_REHEARSED
+from harness.report.rollback_text import describe_abort
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT
@@ -146,8 +147,7 @@ def test_rollback_of_html_report_restores_cluster_after_killed_run(
     change: Change, number: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with closing(Trial(change, number, tmp_path)) as trial:
-        section = build_rollback_section(trial.plan, trial.view, fault_free=type("Run", (), {"has_failed": False}))
-        (command,) = re.findall(r"`([^`]*)` restores the previous membership", " ".join(section.points))
+        (command,) = re.findall(r"`([^`]*)`", " ".join(describe_abort(trial.plan, NOT_REHEARSED)))
         operators = Operators(trial.lab, tmp_path, monkeypatch)
         operators.killed_at(number, "apply", *trial.request.arguments, "--yes", "--no-write-probe")
         trial.lab.sleep(rollbacks.READING_SECONDS)

@@ -51,6 +51,12 @@ lazy from harness.procedures.planning.lookup import LookupFailure
 lazy from harness.procedures.request import PlanRequest
 lazy from harness.procedures.steps import CompareBackup, RestoreBackup
 lazy from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
+lazy from harness.rehearsal.rollback import (
+    NOT_REHEARSED,
+    RollbackRehearsal,
+    list_retiring_steps,
+    rehearse_rollback_on_copy,
+)
 lazy from harness.report import json_data
 lazy from harness.report.layout import wrap_if_prose
 lazy from harness.report.plan_changes import list_changes
@@ -122,10 +128,17 @@ def _plan(
         check_release(new_plan, snapshot.view)
     route = "md" if commands and form == FORMATS[0] else form  # A runbook has the same commands.
     times = UNKNOWN_DURATIONS if form == "json" and path is None else _estimate_route(new_plan, snapshot.view, route)
-    format_lines = partial(_format_plan, new_plan, snapshot, source, times, commands=commands, details=details)
+    rollback = NOT_REHEARSED
+    # The rollbacks take several times as long as the plan to simulate, so only the outputs for a review include them.
+    # Every output needs them if the plan retires a node, because the result then decides which steps have a rollback.
+    if details or form == "md" or list_retiring_steps(new_plan):
+        rollback = rehearse_rollback_on_copy(request, new_plan, snapshot.view)
+    format_lines = partial(
+        _format_plan, new_plan, snapshot, source, times, rollback=rollback, commands=commands, details=details
+    )
     next_commands = [suggestions.suggest(command, *request.arguments) for command in ("rehearse", "apply")]
     if form != FORMATS[0]:
-        write(_export(new_plan, snapshot, form, source, times), path)
+        write(_export(new_plan, snapshot, form, source, times, rollback=rollback), path)
     else:
         show(format_lines(next_commands, steps=path is not None), path)
     if path is not None:
@@ -188,7 +201,13 @@ def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Du
 
 
 def _export(
-    new_plan: Plan, snapshot: ClusterSnapshot, output_format: str, source: ClusterSource, times: Durations
+    new_plan: Plan,
+    snapshot: ClusterSnapshot,
+    output_format: str,
+    source: ClusterSource,
+    times: Durations,
+    *,
+    rollback: RollbackRehearsal,
 ) -> str:
     """Export the plan as JSON, a shell script or a Markdown runbook."""
     rows, lab, example_notice = new_plan.forecast(snapshot.view), source.lab_description, source.example_lines()
@@ -196,15 +215,17 @@ def _export(
         example = {"example": True} if example_notice else {}
         return json_data.dump(
             {
-                **plan_json.plan_data(new_plan, rows, snapshot.view, snapshot.source_description, snapshot.assumptions),
+                **plan_json.plan_data(
+                    new_plan, rows, snapshot.view, snapshot.source_description, snapshot.assumptions, rehearsal=rollback
+                ),
                 **example,
             }
         )
     if output_format == "sh":
-        first, rest = render_script(new_plan, rows, snapshot.view, times, lab).split("\n", 1)
+        first, rest = render_script(new_plan, rows, snapshot.view, times, lab, rollback=rollback).split("\n", 1)
         return "\n".join([first, *(f"# {line}" for line in example_notice), rest])
 
-    markdown = render_runbook(new_plan, rows, snapshot.view, lab, times.longest_stalls)
+    markdown = render_runbook(new_plan, rows, snapshot.view, lab, times.longest_stalls, rollback=rollback)
     return (
         f"Example only: this plan is for a simulated cluster, not for yours.\n\n{markdown}"
         if example_notice
@@ -219,6 +240,7 @@ def _format_plan(
     times: Durations,
     next_commands: list[str],
     *,
+    rollback: RollbackRehearsal,
     commands: bool,
     details: bool,
     steps: bool = False,
@@ -253,9 +275,12 @@ def _format_plan(
             details=details,
             cluster_check=cluster_check,
             changes=changes,
+            rollback=rollback,
         )
     else:
-        lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands, changes=changes)
+        lines += summary_lines(
+            new_plan, rows, times, source.lab_description, next_commands, changes=changes, rollback=rollback
+        )
     return lines + [StyledLine(part) for line in source_lines(snapshot) for part in wrap_if_prose(line)]
 
 

@@ -14,6 +14,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.rollback import NOT_REHEARSED, RollbackRehearsal, rehearse_rollback_of_case
 from harness.rehearsal.single_run import RunSummary
 
 
@@ -31,6 +32,7 @@ class Baseline:
     recording: Recording
     estimate: Durations = UNKNOWN_DURATIONS
     original: ClusterView | None = None
+    rollback: RollbackRehearsal = NOT_REHEARSED
 
     @property
     def automatic_seconds(self) -> float:
@@ -48,13 +50,14 @@ class Baseline:
         }
 
 
-def record_baseline(case: Case, original: ClusterView | None = None) -> Baseline:
-    """Run ``case`` without faults. ``original`` is the cluster that its lab was modeled on, if there is one."""
+def record_baseline(case: Case, original: ClusterView | None = None, *, with_rollback: bool = True) -> Baseline:
+    """Run ``case`` and its rollback without faults. ``original`` is the cluster that its lab was modeled on, if any."""
     with closing(open_lab(case)) as lab:
         view = lab.view()
         plan = build_plan(case.request, view, lab.files)
         estimate = estimate_durations(plan, view) if original is None else _estimate_original(case, original, lab.files)
-    return Baseline(plan, view, *single_run.run_recorded(case), estimate=estimate, original=original)
+    rollback = rehearse_rollback_of_case(case, plan, view) if with_rollback else NOT_REHEARSED
+    return Baseline(plan, view, *single_run.run_recorded(case), estimate=estimate, original=original, rollback=rollback)
 
 
 def _estimate_original(case: Case, original: ClusterView, inspect_files: FileInspector) -> Durations:

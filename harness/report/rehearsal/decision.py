@@ -10,8 +10,9 @@ from harness.procedures.steps import CONTROLLER, Backup, FoundCluster, RestoreBa
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import FIRST_ROUND, PASSED
+from harness.rehearsal.rollback import is_rollback_in_file
 from harness.report.plan_changes import Change, list_changes
-from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_steps, describe_manual_steps
+from harness.report.plan_impact import describe_manual_steps
 from harness.report.rehearsal.baseline import Baseline
 from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
 from harness.report.rehearsal.cluster_warnings import describe_cluster_warnings
@@ -23,7 +24,7 @@ from harness.report.rehearsal.lab import (
 )
 from harness.report.rehearsal.risks import Risk, list_risks
 from harness.report.rehearsal.text import describe_gaps, describe_runs, find_worst_failure
-from harness.runner.runner import procedure_option
+from harness.report.rollback_text import IRREVERSIBLE_STEPS, describe_abort, describe_trials
 from harness.util.durations import format_minutes, format_seconds
 from harness.util.files import display_name
 from harness.util.phrases import count_noun
@@ -63,7 +64,7 @@ def build_decision(rehearsal: Rehearsal, baseline: Baseline) -> Decision:
         ("takes", _describe_duration(rehearsal, baseline)),
         *(("manual", text) for text in describe_manual_steps(baseline.plan)),
         ("pods", " ".join(_list_pod_impacts(rehearsal, baseline))),
-        ("rollback", " ".join(_describe_rollback(baseline))),
+        ("rollback", " ".join(_list_rollback_facts(rehearsal, baseline))),
         *((remark.label, remark.text) for remark in _describe_test(rehearsal)),
         *(("warning", text) for text in describe_cluster_warnings(baseline.original or baseline.view)),
     ]
@@ -165,18 +166,21 @@ def _list_pod_impacts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[str]
         yield f"New pods wait up to {stall} for the databases."
 
 
-def _describe_rollback(baseline: Baseline) -> Iterator[str]:
+def describe_rollback(rehearsal: Rehearsal, baseline: Baseline) -> list[str]:
+    """Return the sentences that state whether the rehearsed change can be rolled back."""
+    if is_rollback_in_file(rehearsal.case):
+        return [
+            "Follow the rollback in the script or runbook, if it has one.",
+            *describe_trials(baseline.rollback, "it"),
+        ]
+    return describe_abort(baseline.plan, baseline.rollback)
+
+
+def _list_rollback_facts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[str]:
     plan = baseline.plan
-    reversible = count_reversible_steps(plan)
-    if plan.procedure in (ProcedureName.RUNBOOK, ProcedureName.SCRIPT):
-        yield "Follow the runbook's own rollback (not rehearsed)."
-    elif reversible:
-        when = "" if reversible == len(plan.steps) else f" up to step {reversible}"
-        command = f"ovnswap abort --rollback{procedure_option(plan.author)}"
-        yield f"`{command}` restores the previous members{when} (not rehearsed)."
+    yield from describe_rollback(rehearsal, baseline)
+    if plan.has_rollback:
         yield "If quorum is lost, first bring the failed member back, or use `ovnswap plan recover`."
-    else:
-        yield "None. If the run is interrupted, `ovnswap resume` finishes it."
     data_steps = (type(step) for step in plan.steps if type(step) in (FoundCluster, RestoreBackup))
     yield from dict.fromkeys(IRREVERSIBLE_STEPS[kind] for kind in data_steps)
     backups = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, Backup)]

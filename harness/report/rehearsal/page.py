@@ -20,15 +20,16 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.durations import MANUAL_DURATION
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
+from harness.rehearsal.rollback_trial import RollbackOutcome, RollbackTrial
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
 from harness.rehearsal.statistics import WORST_FIRST, CellResults, WorstValue
 from harness.rehearsal.verdict import FAILING_VERDICTS, Verdict
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.document import Grid, GridCell, GridRow, PageSection
-from harness.report.plan_impact import format_rollback, format_workload_impact
+from harness.report.plan_impact import format_workload_impact
 from harness.report.plan_text import format_ranges, format_tolerance
 from harness.report.rehearsal.baseline import Baseline
-from harness.report.rehearsal.decision import build_decision
+from harness.report.rehearsal.decision import build_decision, describe_rollback
 from harness.report.rehearsal.exposure import exposure_facts
 from harness.report.rehearsal.lab import UNCOPIED_LABEL, UNKNOWN_ORIGIN, LabOrigin, describe_uncopied
 from harness.report.rehearsal.stalls import (
@@ -51,6 +52,7 @@ from harness.report.rehearsal.text import (
     stall_replay_command,
     step_rows,
 )
+from harness.report.rollback_text import OUTCOME_NAMES, describe_lasting_effects
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import format_switch_facts
 from harness.report.wording import format_violation
@@ -141,7 +143,7 @@ def rehearsal_page(
         sections=(
             _build_results_section(rehearsal, fault_free),
             _build_plan_section(rehearsal, baseline),
-            build_rollback_section(plan, view, fault_free),
+            _build_rollback_section(rehearsal, baseline),
             _build_risks_section(rehearsal, plan),
             _build_faults_section(rehearsal),
         ),
@@ -483,23 +485,49 @@ def _describe_command_options(step: RunCommand) -> str:
     return ", ".join(options)
 
 
-def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
-    """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
-    rows = enumerate(plan.forecast(view), start=1)
+def _build_rollback_section(rehearsal: Rehearsal, baseline: Baseline) -> PageSection:
+    """Return the section that explains how to stop or undo the change."""
+    plan, trials = baseline.plan, baseline.rollback.trials
+    rows = enumerate(plan.forecast(baseline.view), start=1)
     unsafe = [number for number, row in rows if not row.is_safe_point or min(row.after.values()) < 0]
     exceptions = f" except {format_ranges(unsafe)}" if unsafe else ""
     stop = f"The change can be stopped after any step{exceptions}."
-    if fault_free.has_failed:
+    if baseline.run.has_failed:
         stop = "The plan fails even without faults, so stopping it may not be safe. A rollback requires quorum."
-    points = [stop, *format_rollback(plan)]
+    points = [
+        stop,
+        " ".join(describe_rollback(rehearsal, baseline)),
+        *describe_lasting_effects(plan, baseline.rollback),
+    ]
     if not any(isinstance(step, Backup) for step in plan.steps):
         points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
     points += [
-        "`ovnswap abort` and `ovnswap resume` require a run that was started with `ovnswap apply`.",
+        "`ovnswap abort` and `ovnswap resume` require an unfinished run that was started with `ovnswap apply`.",
         "An exported script or runbook states its own rollback for each step.",
-        "The rehearsal did not test the rollback.",
     ]
-    return PageSection("Rollback", points=tuple(map(clean, points)))
+    tables = (_build_trials_table(plan, trials),) if trials else ()
+    return PageSection("Rollback", points=tuple(map(clean, points)), tables=tables)
+
+
+def _build_trials_table(plan: Plan, trials: Sequence[RollbackTrial]) -> Table:
+    rows = []
+    for trial in trials:
+        result, times = OUTCOME_NAMES[trial.outcome], ("-", "-")
+        if trial.outcome is RollbackOutcome.RESTORED:
+            times = format_clock_with_hours(trial.seconds), format_seconds(trial.longest_stall)
+        if trial.has_continued:
+            result = f"continued the change first, then {result}"
+        if trial.reason:
+            result += f": {trial.reason}"
+        title = plan.steps[trial.number - 1].title
+        rows.append((str(trial.number), clean(title), trial.phase.title, clean(result), *times))
+    headings = ("after step", "title", "phase", "the rollback", "lab time", "longest write stall")
+    bad = frozenset(index for index, trial in enumerate(trials) if not trial.has_passed)
+    note = (
+        "Each row is a simulated run that was killed after that step, and then rolled back without a fault. "
+        "A rollback from the other steps, or with a fault, was not simulated."
+    )
+    return Table("Simulated rollbacks", headings, tuple(rows), bad, note)
 
 
 def _build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:

@@ -18,6 +18,7 @@ from harness.pasted.collect import node_script
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
+from harness.rehearsal.rollback import NOT_REHEARSED
 from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
@@ -248,6 +249,7 @@ def follow(trial: Trial, instruction: Instruction) -> None:
         patch.chdir(directory)
         # The estimate simulates the whole export, which would double the time of each test.
         patch.setattr(plan, "_estimate_route", lambda *_: UNKNOWN_DURATIONS)
+        patch.setattr(plan, "rehearse_rollback_on_copy", lambda *_: NOT_REHEARSED)
         for command in instruction.reverse:
             _run_reverse_command(trial.lab, command, directory, may_read_files=instruction.may_read_files)
     if (runbook := directory / "rollback.md").exists():
