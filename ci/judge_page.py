@@ -32,6 +32,7 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.search.single_faults import find_injection_points, pseudorandom_order, single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
+from harness.rehearsal.verdict import VERDICTS_OF_FAULT
 from harness.report.rehearsal.text import replay_command
 from harness.util.quoting import clean
 
@@ -78,7 +79,7 @@ class ProcedureMeasurement:
 
     def add(self, summary: RunSummary) -> None:
         self.tally.add(summary)
-        if summary.has_failed or summary.verdict in (Verdict.VOID, Verdict.LAID):
+        if summary.has_failed or summary.verdict in (Verdict.VOID, *VERDICTS_OF_FAULT):
             return
         if self.longest_stall is None or max(summary.stalls) > max(self.longest_stall.stalls):
             self.longest_stall = summary
@@ -112,7 +113,7 @@ def run_cases(procedures: Sequence[ProcedureMeasurement], jobs: int) -> None:
     )
     for measurement in procedures:
         for summary in islice(summaries, len(measurement.tried)):
-            measurement.add(controls.attribute_failure(summary))
+            measurement.add(controls.judge(summary))
         request, now = measurement.case.request, time.monotonic()
         print_progress(
             f"{request.procedure} {request.verb}, {identify_case(measurement.case)['nodes']} nodes",
@@ -178,7 +179,8 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
         "verb": case.request.verb,
         "nodes": case.spec.members + (case.request.verb == "add"),
         "versions": case.spec.versions.options(),
-        "survived": counted - tally.failed_runs - tally.verdicts[Verdict.LAID],
+        "survived": counted - tally.failed_runs - sum(tally.verdicts[verdict] for verdict in VERDICTS_OF_FAULT),
+        "addedRisk": tally.verdicts[Verdict.RISK],
         "laid": tally.verdicts[Verdict.LAID],
         "counted": counted,
         "runs": tally.runs,

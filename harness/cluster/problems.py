@@ -37,6 +37,8 @@ class Symptom:
 NO_LEADER = Symptom("no leader")
 QUOTED_ERROR = Symptom("quoted error")
 """The symptom of a violation that quotes the error of a procedure, which can be a user's program."""
+AVOIDABLE_DAMAGE = Symptom("avoidable damage")
+"""The symptom of lasting damage that the guarded procedure avoids."""
 WRITE_STALL = Symptom("write stall")
 """The symptom of a write stall above the limit."""
 QUORUM_LOST = Symptom("quorum lost")

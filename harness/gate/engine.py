@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol
 
+from harness.cluster.problems import AVOIDABLE_DAMAGE
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
@@ -13,7 +14,7 @@ from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.baselines.runner import BaseRunner, PlanBaseline
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.exemptions import PlanExemptions
+from harness.gate.exemptions import GateJudge
 from harness.gate.exports import list_candidate_profiles, select_export_profiles
 from harness.gate.exposure import find_exposures
 from harness.gate.locations import RunbookNames, add_first_failure, add_step_locations, describe_for_python
@@ -54,9 +55,7 @@ class Driver(Protocol):
     digest: str
     stages: Sequence[GateStage]
     other_release_cases: Sequence[Case]
-
-    def find_exemption(self, stage: str, run: RunSummary) -> str:
-        """Return why the failed ``run`` is exempt, or "" if it is not."""
+    judge: GateJudge
 
     def prepare_baseline(self, baseline: Subject) -> tuple[BaseRunner, StepChanges]:
         """Return the runner for ``baseline``, and the difference between its steps and the subject's."""
@@ -118,7 +117,7 @@ def _run_driver(
     if baseline is not None:
         run_baseline, difference = driver.prepare_baseline(baseline)
         base = BaseRuns(subject, baseline, run_baseline, settings)
-    runs = StageRunner(driver.stages, settings, on_progress, started_at, driver.find_exemption, base=base)
+    runs = StageRunner(driver.stages, settings, on_progress, started_at, driver.judge, base=base)
     runs.run_cases(driver.run_cases, driver.other_release_cases)
     runs.confirm_failures(driver.run_case)
     result = runs.result(subject, driver.digest)
@@ -153,7 +152,9 @@ def _name_ovs_bugs(
 
 def _replay_on_real_servers(driver: Driver, failure: FailureMode) -> FailureMode:
     settings = driver.settings
-    if (case := driver.find_real_case(failure)) is None:
+    # One replay cannot confirm a failure that comes from the comparison with the guarded procedure.
+    is_comparison = any(problem.symptom == AVOIDABLE_DAMAGE for problem in failure.shortest_run.problems)
+    if is_comparison or (case := driver.find_real_case(failure)) is None:
         return failure
     if settings.has_timed_out():
         return replace(failure, replay_skip_reason="not run on real servers: the time budget ran out")
@@ -173,7 +174,7 @@ class PlanDriver:
         self.subject, self.settings = subject, replace(settings, profiles=deciding, other_profiles=others)
         self._variants, self._skipped = select_applicable_clusters(subject, deciding)
         self._plan = subject.plan(self._variants[0])[0]
-        self.digest, self.find_exemption = self._plan.digest, PlanExemptions(subject.verb)
+        self.digest, self.judge = self._plan.digest, GateJudge()
         self.stages: Sequence[GateStage] = ()
         self.other_release_cases: Sequence[Case] = ()
         if subject.verb != PlanVerb.RECOVER:

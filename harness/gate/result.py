@@ -186,6 +186,8 @@ class GateResult:
     tolerated_failures: tuple[FailureMode, ...]
     metrics: GateMetrics
     seconds: float
+    added_risks: tuple[RunSummary, ...] = field(default=(), kw_only=True)
+    """The runs that pass, although their fault does more damage than without the change."""
     incomplete_reason: str = ""
     is_interrupted: bool = False
     """Whether the user stopped the gate."""
@@ -310,6 +312,14 @@ class GateResult:
     def unresumable_failures(self) -> tuple[FailureMode, ...]:
         """The exempt runs in which a script stopped safely after a fault, but left its change incomplete."""
         return tuple(failure for failure in self.tolerated_failures if failure.exemption_reason == CANNOT_RESUME)
+
+    @property
+    def worst_added_risks(self) -> list[RunSummary]:
+        """The worst of the ``added_risks`` for each fault type, with the worst damage first."""
+        worst: dict[tuple[str, ...], RunSummary] = {}
+        for run in sorted(self.added_risks, key=lambda run: run.damage, reverse=True):
+            worst.setdefault(tuple(fault.fault_name for fault in run.case.planned_faults), run)
+        return list(worst.values())
 
     @property
     def runs(self) -> int:

@@ -20,15 +20,16 @@ from harness.gate.baselines.script import ProgramBaseline, RunbookBaseline, Scri
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
 from harness.gate.cluster_matrix import ClusterVariant, explain_untested_hazards, list_observed_hazards
+from harness.gate.exemptions import GateJudge
 from harness.gate.fault_order import describe_script_sites, order_faults
 from harness.gate.lint_findings import drop_executed_lines
 from harness.gate.result import FAILED, FailureMode, GateResult
+from harness.gate.script_change import create_script_controls
 from harness.gate.script_evaluation import (
     explain_script_failure,
     find_lowest_tolerance_faults,
     measure_script_exposure,
 )
-from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.script_lint import check_missing_timeout, lint_idle_program, lint_script_run, runbook_from_run
 from harness.gate.scripts import (
     FAULTS,
@@ -87,7 +88,7 @@ class _ScriptDriver:
             require_changes(script.path, self.first)
         notify(f"fault-free run: {summarize_run(self.first)}")
         self.digest = hashlib.sha256(subject.data).hexdigest()[:16]
-        self.find_exemption = ScriptExemptions(settings.should_stop, self._may_leave_incomplete)
+        self.judge = GateJudge(create_script_controls(self.find_run), self._may_leave_incomplete)
         self._results: dict[Case, ScriptRun] = {}
         self._uncounted_results = {case: self.first}
         self._base: ScriptBaseline | None = None

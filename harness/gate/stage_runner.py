@@ -10,7 +10,6 @@ from itertools import islice
 
 from harness.gate.baselines.inheritance import BaseRuns, has_lost_writes
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.exemptions import ExemptionCheck
 from harness.gate.releases import OtherReleaseRun
 from harness.gate.result import (
     FAULT_FREE_STAGES,
@@ -47,7 +46,7 @@ class StageRunner:
     """Runs the gate's stages for one procedure. A stage is a group of test cases, such as all runs with one fault.
 
     ``tell`` is called after each run to report progress. The duration is counted from the time ``began``.
-    ``find_exemption`` is called for each failed run as it arrives, so that the timeout covers its control runs.
+    ``judge`` is called for each run with a fault as it arrives, so that the timeout covers its control run.
     For a pull request, ``base`` repeats the failed runs.
     """
 
@@ -57,12 +56,12 @@ class StageRunner:
         settings: GateSettings,
         tell: GateProgressCallback,
         began: float,
-        find_exemption: ExemptionCheck = lambda _stage, _run: "",
+        judge: Callable[[str, RunSummary], RunSummary] = lambda _stage, run: run,
         *,
         base: BaseRuns | None = None,
     ) -> None:
         self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
-        self._find_exemption, self._base = find_exemption, base
+        self._judge, self._base = judge, base
         self._schedule = CaseSchedule(stages, settings)
         self._pending: deque[StageCase] = deque()
         self._lost: list[StageCase] = []
@@ -112,8 +111,8 @@ class StageRunner:
     def _run_phase(self, run: RunCases, phase: Iterator[StageCase], *, has_faults: bool) -> bool:
         """Run the cases of ``phase``, and return whether all of them have a result."""
         with closing(_end_if_killed(run, map(self._submit, phase))) as summaries:  # Closing stops the workers.
-            for summary in summaries:
-                self._add_result(summary)
+            for result in summaries:
+                summary = self._add_result(result)
                 if self._is_decided() and not self._needs_longest_stall():
                     return False
                 # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
@@ -162,17 +161,18 @@ class StageRunner:
         self._pending.append(stage_case)
         return stage_case.case
 
-    def _add_result(self, summary: RunSummary) -> None:
+    def _add_result(self, summary: RunSummary) -> RunSummary:
+        """Count the run, and return it with its final verdict."""
         stage_case = self._pending.popleft()
         while stage_case.case != summary.case:
             self._lost.append(stage_case)
             stage_case = self._pending.popleft()
-        stage_run = stage_case.stage, stage_case.variant, summary
         try:
-            self._decide_exemption(stage_run)
+            summary = self._judge_run(stage_case.stage, summary)
         except Halted:  # Without its control run, the run is neither a failure nor exempt.
             self._lost.append(stage_case)
-            return
+            return summary
+        stage_run = stage_case.stage, stage_case.variant, summary
         self._runs.append(stage_run)
         if stage_case.stage == "faults" and summary.verdict is not Verdict.VOID:
             self._covered.add(stage_case.combination)
@@ -182,6 +182,7 @@ class StageRunner:
         self._failed_count += has_failed
         self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
         self._has_fault_free_failure |= has_failed and stage_case.stage in FAULT_FREE_STAGES
+        return summary
 
     def _is_complete(self, stage: GateStage) -> bool:
         return self._schedule.is_complete(stage.name) and all(lost.stage != stage.name for lost in self._lost)
@@ -216,20 +217,24 @@ class StageRunner:
                 with allow_interruption():
                     fresh = run(forked.case)
                 repeated.add(forked.case)
-                self._unrepeatable_count += fresh.verdict is not forked.verdict
+                verdicts = set()
                 for index, (stage, variant, summary) in enumerate(self._runs):
                     if summary.case == forked.case:
-                        self._decide_exemption((stage, variant, fresh))
-                        self._runs[index] = stage, variant, fresh
+                        self._runs[index] = stage, variant, self._judge_run(stage, fresh)
+                        verdicts.add(self._runs[index][2].verdict)
+                self._unrepeatable_count += forked.verdict not in verdicts
 
-    def _decide_exemption(self, run: StageRun) -> None:
-        stage, _, summary = run
-        if summary.has_failed and summary.case.planned_faults:
-            with allow_interruption():
-                reason = self._find_exemption(stage, summary)
-            if self._settings.should_stop():  # The control run may be incomplete.
-                raise Halted
-            self._exemptions[stage, summary.case] = reason
+    def _judge_run(self, stage: str, summary: RunSummary) -> RunSummary:
+        """Return the run with its final verdict. An exempt run keeps its own, and its reason is recorded."""
+        if not (summary.case.planned_faults and (summary.has_failed or summary.damage.is_lasting)):
+            return summary
+        with allow_interruption():
+            judged = self._judge(stage, summary)
+        if self._settings.should_stop():  # The control run may be incomplete.
+            raise Halted
+        is_exempt = judged.verdict is Verdict.LAID
+        self._exemptions[stage, summary.case] = judged.reasons[0] if is_exempt else ""
+        return summary if is_exempt else judged
 
     def _get_exemption(self, run: StageRun) -> str:
         stage, _, summary = run
@@ -300,6 +305,7 @@ class StageRunner:
             inherited_failures=self._group_failures(filter(self._is_inherited, runs)),
             pull_request=self._summarize_pull_request(),
             tolerated_failures=tuple(self._group_exempt_runs()),
+            added_risks=tuple(summary for _, _, summary in runs if summary.verdict is Verdict.RISK),
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
             incomplete_reason=self._describe_limit(),

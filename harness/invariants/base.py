@@ -66,8 +66,6 @@ class Damage(IntEnum):
 class ViolationKind(Enum):
     """The violations that affect whether a failed run is exempt."""
 
-    INCOMPLETE_RUN = auto()
-    """The procedure neither finished nor was refused."""
     LAST_COPY_DESTROYED = auto()
     """An action of the procedure destroyed the last copy of some rows."""
     KICK_BY_AUTOMATION = auto()

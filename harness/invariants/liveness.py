@@ -22,7 +22,7 @@ from harness.cluster.problems import (
     Symptom,
 )
 from harness.invariants.actions import Ending
-from harness.invariants.base import EndState, Grade, Invariant, Violation, ViolationKind
+from harness.invariants.base import EndState, Grade, Invariant, Violation
 from harness.invariants.procedure.quorum import WorstMargin
 from harness.util.durations import format_clock
 
@@ -136,7 +136,7 @@ class Terminates(Invariant):
             return []
         if last.how != "refused":
             text = f"the procedure did not finish ({last.how}): {last.reason}"
-            return [Violation(self.id, text, symptom=QUOTED_ERROR, kind=ViolationKind.INCOMPLETE_RUN)]
+            return [Violation(self.id, text, symptom=QUOTED_ERROR)]
         leaderless = [database for database in DATABASES if end.view.leader(database) is None]
         return [
             Violation(self.id, f"the procedure was refused and left {database} with no leader")

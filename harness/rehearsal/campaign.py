@@ -16,6 +16,7 @@ from math import inf
 from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster.faults import FaultKind
+from harness.cluster.problems import AVOIDABLE_DAMAGE
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.script_caveats import find_unaccepted_scripts
 from harness.cluster.script_recognition import ClusterScripts
@@ -26,13 +27,13 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal.case import Case, Position
-from harness.rehearsal.control_run import Controls
+from harness.rehearsal.control_run import Controls, needs_control
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.determinism import Confirmations, DeterminismCheck
 from harness.rehearsal.exposure import Exposure, measure_exposure
+from harness.rehearsal.fault_damage import PointKey
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
-from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.lab_setup import open_lab, select_lab_spec
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.rebind import translate_to_backend
@@ -40,7 +41,7 @@ from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import FailureGroup, RehearsalTally, Stall, fault_step_combinations
+from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
 from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.phrases import count_noun
@@ -119,7 +120,7 @@ class Rehearsal:
         switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
         fault_free_stall: The longest write stall of that run, in seconds.
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
-        idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
+        point_times: The time of each injection point in the run without faults.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
         is_cut_short: Whether less was tested than the user selected, for example after a timeout.
         is_interrupted: Whether the user stopped the rehearsal.
@@ -145,7 +146,7 @@ class Rehearsal:
     switch_restarts: SwitchRestarts | None = None
     fault_free_stall: float = 0.0
     command_step_count: int = 0
-    idle_stall: Stall | None = None
+    point_times: Mapping[PointKey, float] = field(default_factory=dict)
     step_titles: Mapping[int, str] = field(default_factory=dict)
     is_cut_short: bool = False
     is_interrupted: bool = False
@@ -267,6 +268,7 @@ class RehearsalCases:
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
         has_fault_free_case: Whether a run without faults precedes the first round.
+        point_times: The time of each injection point in the run without faults.
     """
 
     cases: Iterable[Case]
@@ -281,6 +283,7 @@ class RehearsalCases:
     command_step_count: int = 0
     step_titles: Mapping[int, str] = field(default_factory=dict)
     has_fault_free_case: bool = False
+    point_times: Mapping[PointKey, float] = field(default_factory=dict)
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -499,6 +502,7 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     fault_free = single_run.run(request.case)
     cases = replace(
         cases,
+        point_times={(point.step, point.position): point.at + point.delay for point in points},
         switch_restarts=fault_free.switch_restarts,
         fault_free_stall=max(fault_free.stalls),
         command_step_count=len({point.step for point in points if point.is_before_command}),
@@ -538,7 +542,6 @@ def run_rehearsal(
     is_cut_short = bool(stopped)
     if not stopped and selected.total < cases.total:
         stopped = f"--runs {request.runs}" if selected.total == request.runs else f"--depth {request.depth}"
-    idle_stall = _compare_with_idle_cluster(request, tally)
     return Rehearsal(
         case=request.case,
         digest=digest,
@@ -561,29 +564,20 @@ def run_rehearsal(
         switch_restarts=cases.switch_restarts,
         fault_free_stall=cases.fault_free_stall,
         command_step_count=cases.command_step_count,
-        idle_stall=idle_stall,
+        point_times=cases.point_times,
         is_cut_short=is_cut_short,
         is_interrupted=stop.signal_received,
     )
 
 
-def _compare_with_idle_cluster(request: RehearsalRequest, tally: RehearsalTally) -> Stall | None:
-    """Return the stall that the fault with the worst stall causes on an idle cluster, or None if it is unknown.
-
-    This takes one short run per member. It also runs after Ctrl-C, which is a normal way to end a rehearsal.
-    """
-    worst, deadline = tally.worst_stalls.with_fault, request.deadline
-    if worst is None:
-        return None
-    return measure_idle_stall(worst.case, is_stopped=lambda: deadline is not None and time.monotonic() >= deadline)
-
-
 def _shrink_failure(failure: FailureGroup, controls: Controls, stop: StopFlag) -> None:
     """Replace the group's shortest run with a smaller case that fails in the same way and is not exempt."""
+    if failure.shortest_run.problems[0].symptom == AVOIDABLE_DAMAGE:
+        return  # No single run shows this failure.
     is_same_failure = shrink.same_failure_predicate(failure.shortest_run)
 
     def still_counts(summary: RunSummary) -> bool:
-        return is_same_failure(summary) and not controls.attribution_reason(summary)
+        return is_same_failure(summary) and controls.judge(summary).has_failed
 
     failure.shortest_run = shrink.shrink(failure.shortest_run, still_counts, MAX_SHRINK_RUNS, stop).summary
 
@@ -672,7 +666,7 @@ def _run_cases(
         for index, summary in enumerate(late):
             if (evaluated := classifier.classify(summary)) is None:
                 # A control run might exempt these failures, and the time of a stop must not decide the verdict.
-                undecided = sum(run.has_failed for run in late[index:])
+                undecided = sum(run.has_failed or run.damage.is_lasting for run in late[index:])
                 break
             count(summary, evaluated)
     reasons = []
@@ -694,7 +688,7 @@ def _explain_missing_runs(cause: str, lost: Sequence[str], *, missing: int, tota
 
 
 class _Classifier:
-    """The checks that a failed run must pass before it counts against the procedure: control runs and a fresh run."""
+    """The comparison of each run with its control run, and the confirmation of each failure by a fresh run."""
 
     def __init__(self, backend: str, stop: StopFlag) -> None:
         self.controls = Controls()
@@ -703,21 +697,17 @@ class _Classifier:
         self._stop = stop
 
     def classify(self, summary: RunSummary) -> RunSummary | None:
-        """Return the run's final summary, which is unchanged if the run did not fail.
-
-        Return None if a signal or the timeout has left the failure undecided.
-        """
-        if not summary.has_failed:
-            return summary
-        if self._stop():
-            return None
+        """Return the run's final summary, or None if a signal or the timeout has left its verdict undecided."""
+        is_decided = not (summary.has_failed or summary.damage.is_lasting)
+        if self._stop() or (is_decided and not needs_control(summary)):
+            return summary if is_decided else None
         with suppress(Halted), allow_interruption():
-            evaluated = self.controls.attribute_failure(summary)
+            evaluated = self.controls.judge(summary)
             if not evaluated.has_failed or self._backend != "sim":  # Runs on real servers are never forked.
                 return evaluated
             confirmed = self.confirmations.confirm(summary)
-            return summary if confirmed is summary else self.controls.attribute_failure(confirmed)
-        return None
+            return evaluated if confirmed is summary else self.controls.judge(confirmed)
+        return summary if is_decided else None
 
 
 def _check_determinism(

@@ -326,7 +326,7 @@ def _compare(
 def _execute(run: RehearsalRun, controls: Controls) -> RunSummary:
     cpu_start = time.process_time()
     run.execute()
-    return controls.attribute_failure(run.summary(cpu_start, tell=True))
+    return controls.judge(run.summary(cpu_start, tell=True))
 
 
 def _align_restart_order(lab: LabExecutor, simulated: ClusterView) -> None:

@@ -18,7 +18,7 @@ from harness.rehearsal.faults.catalogue import LEADER, MEMBER
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.tolerance import Period, ToleranceLog
-from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.verdict import VERDICTS_OF_FAULT, Verdict
 from harness.runner import Pace, Progress, Runner
 
 
@@ -164,7 +164,7 @@ class FailureCost:
 
     Attributes:
         quorum_losses: The number of these runs in which a database lost quorum.
-        unrecovered: The number of these runs that failed, or whose failure is attributed to the fault.
+        unrecovered: The number of these runs that failed, or that need a repair because of the fault.
         longest_outage: The run with the longest time without quorum, by fault name.
         longest_stall: The run with the longest write stall, by fault name.
 
@@ -183,7 +183,7 @@ class FailureCost:
             return
         self.runs += 1
         self.quorum_losses += summary.without > 0
-        if summary.has_failed or summary.verdict is Verdict.LAID:
+        if summary.has_failed or summary.verdict in VERDICTS_OF_FAULT:
             self.unrecovered += 1
             return
         name = summary.case.planned_faults[0].fault_name

@@ -40,6 +40,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules.client_ports import probe_members
 from harness.procedures.steps.nodes import add_file_damage
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.damage import MAX_UNNOTICED_STALL, ControlResult, DamageLevel, has_lost_rows
 from harness.rehearsal.faults import catalogue, partial_heal
 from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, FaultContext, OperatorFault
 from harness.rehearsal.faults.initial import faulty_nodes
@@ -121,7 +122,7 @@ class RunSummary:
         at_zero: The time during which the weaker database could not tolerate a failure.
         without: The time during which a database had no quorum.
         lowest: The lowest number of server failures that either database could tolerate.
-        story: The event log. By default, it is kept only if the run failed.
+        story: The event log. By default, it is kept only if the run failed or did lasting damage.
         digest: A fingerprint of the run. The same case gives the same digest in every process.
         states, elections: Empty, except in runs of ``bench/hunt.py``.
         broken: A message for each step that acted although its precondition failed, or was reported done too early.
@@ -175,6 +176,18 @@ class RunSummary:
     """The longest time in which a new pod could get no network (:mod:`harness.cluster.pod_network`)."""
     ends_without_service: bool = False
     """Whether new pods got no network at the end, or only after a rerun or after the lab undid a permanent fault."""
+    control: ControlResult | None = None
+    """The result of the same faults without the change, or None if the run was not compared with it."""
+
+    @property
+    def damage(self) -> DamageLevel:
+        if has_lost_rows(self.problems):
+            return DamageLevel.LOST_ROWS
+        if self.ends_without_quorum:
+            return DamageLevel.LASTING_QUORUM_LOSS
+        if self.ends_without_service or self.stalls_until_repair or self.stalls_until_rerun:
+            return DamageLevel.LASTING_STALL
+        return DamageLevel.STALL if max(self.stalls) > MAX_UNNOTICED_STALL else DamageLevel.NONE
 
     @property
     def is_inconclusive(self) -> bool:
@@ -604,7 +617,7 @@ class RehearsalRun:
     def _heal(self) -> None:
         """End all faults. If the case allows it, a random subset of the nodes stays broken."""
         # Healing also powers on a node that is lost permanently. A real cluster would stay as it is now.
-        ends_permanent_fault = not self._has_healed and any(map(_is_permanent, self._case.planned_faults))
+        ends_permanent_fault = not self._has_healed and any(map(is_permanent, self._case.planned_faults))
         if ends_permanent_fault:
             self._has_lost_quorum_permanently = not _has_running_majority(self._lab.view())
         self._has_healed = True
@@ -657,7 +670,7 @@ class RehearsalRun:
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
         undelayed = self._history.without_backoff()
         stall = max(undelayed.longest_stall(database) for database in Database)
-        return RunSummary(
+        summary = RunSummary(
             case=self._case,
             verdict=verdict,
             problems=reasons,
@@ -666,7 +679,7 @@ class RehearsalRun:
             at_zero=self._timeline.seconds_at_zero_tolerance,
             without=self._timeline.seconds_without_quorum,
             lowest=self._timeline.lowest_tolerance,
-            story=self._event_log() if tell or verdict in FAILING_VERDICTS else (),
+            story=(),
             digest=self.trace().digest,
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.violations),
@@ -686,6 +699,8 @@ class RehearsalRun:
             new_pod_wait=pod_network.find_longest_wait(self._history, self._repaired_at),
             ends_without_service=self._has_lost_service(self._history),
         )
+        needs_story = tell or summary.has_failed or summary.damage.is_lasting
+        return replace(summary, story=self._event_log()) if needs_story else summary
 
     def _has_lost_service(self, history: History) -> bool:
         """Return whether new pods got no network at some time, and would not have got one again without help."""
@@ -722,7 +737,8 @@ class RehearsalRun:
         return tuple(sorted(events, key=lambda event: event.at))
 
 
-def _is_permanent(planned: PlannedFault) -> bool:
+def is_permanent(planned: PlannedFault) -> bool:
+    """Return whether the fault lasts until the lab undoes it, as the loss of a node does."""
     fault = catalogue.get_fault(planned.fault_name)
     return partial_heal.is_lasting(fault.kinds) and not fault.duration
 

@@ -1,34 +1,32 @@
 """Aggregate the results of many runs by fault, and keep the shortest trace of each distinct failure.
 
 Each combination of step and fault type keeps its worst run, in memory that does not grow with the runs. The worst write
-stalls are kept separately for failures and for the actions of another actor. Exempt runs are classified by their
-damage, so that a report can list the worst first. The runs in which a switch restarted without a flow handover,
-although its DaemonSet surges, are collected too.
+stalls are kept separately for failures and for the actions of another actor. The runs in which a switch restarted
+without a flow handover, although its DaemonSet surges, are collected too.
 """
 
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from enum import Enum
 
 from harness.cluster.addresses import find_addresses
 from harness.cluster.problems import QUOTED_ERROR, TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.switches import SwitchRestarts
 from harness.invariants import rate_damage
-from harness.invariants.base import Damage, Reason, find_invariant_id, find_violation
+from harness.invariants.base import Reason, find_invariant_id, find_violation
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.damage import ControlResult
 from harness.rehearsal.exposure import FailureCost
+from harness.rehearsal.fault_damage import DamageByFault
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 
-WORST_FIRST = (Verdict.UNSAFE, Verdict.STUCK, Verdict.LAID, Verdict.REFUSED, Verdict.DONE, Verdict.VOID)
+WORST_FIRST = (Verdict.UNSAFE, Verdict.STUCK, Verdict.RISK, Verdict.LAID, Verdict.REFUSED, Verdict.DONE, Verdict.VOID)
 """The verdicts by severity. ``VOID`` is last, so that a run that tested nothing never hides a result."""
-
-_SINGLE_CLUSTER_PROPERTY = "S15"
 
 type FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
@@ -78,28 +76,6 @@ class CellResults:
             self.worst = run
 
 
-class ExemptDamage(Enum):
-    """The kinds of damage, with the worst first. The values are their descriptions."""
-
-    SPLIT_BRAIN = "split brain"
-    DATA = "possible data loss"
-    QUORUM = "quorum loss"
-    OTHER = "an unhealthy cluster"
-
-
-def classify_damage(summary: RunSummary) -> ExemptDamage:
-    """Return the worst damage of the exempt run ``summary``."""
-    reasons = summary.problems[1:]  # The first reason is the exemption.
-    if _SINGLE_CLUSTER_PROPERTY in map(find_invariant_id, reasons):
-        return ExemptDamage.SPLIT_BRAIN
-    ratings = set(map(rate_damage, reasons))
-    if Damage.DATA in ratings:
-        return ExemptDamage.DATA
-    if Damage.QUORUM in ratings or summary.ends_without_quorum:
-        return ExemptDamage.QUORUM
-    return ExemptDamage.OTHER
-
-
 @dataclass(slots=True)
 class SkippedHandovers:
     """The number of runs that skipped a flow handover, and the faults of the simplest such run."""
@@ -130,11 +106,25 @@ class Stall:
     case: Case
     needs_repair: bool = False
     needs_rerun: bool = False
+    control: ControlResult | None = None
 
     @classmethod
     def from_summary(cls, summary: RunSummary) -> Stall:
         needs_repair = summary.ends_without_quorum or summary.stalls_until_repair
-        return cls(max(summary.stalls), summary.case, needs_repair=needs_repair, needs_rerun=summary.stalls_until_rerun)
+        return cls(
+            max(summary.stalls),
+            summary.case,
+            needs_repair=needs_repair,
+            needs_rerun=summary.stalls_until_rerun,
+            control=summary.control,
+        )
+
+    @property
+    def idle(self) -> Stall | None:
+        """The stall that the same faults cause without the change, or None if that was not measured."""
+        if self.control is None:
+            return None
+        return Stall(self.control.stall, self.case, needs_repair=self.control.damage.is_lasting)
 
     @property
     def rank(self) -> tuple[bool, float, str, str]:
@@ -220,8 +210,7 @@ class RehearsalTally:
             no effect are left out.
         worst_stalls: The worst write stalls, with and without the interference of another actor.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
-        worst_quorum_loss: The longest time without quorum in those runs.
-        exempt_damage: The names of the faults of the exempt runs, by the worst damage of each run.
+        damage: The worst result of each fault name, apart from the failures.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
         skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
         skipped_steps: The procedure's own steps that a takeover by the guarded procedure skipped in any run.
@@ -238,8 +227,7 @@ class RehearsalTally:
         self.worst: dict[str, WorstValue] = {}
         self.worst_stalls = WorstStalls()
         self.passed_with_quorum_loss = 0
-        self.worst_quorum_loss: Stall | None = None
-        self.exempt_damage: dict[ExemptDamage, set[str]] = {}
+        self.damage = DamageByFault()
         self.exposure_cost = FailureCost()
         self.skipped_handovers = SkippedHandovers()
         self.skipped_steps: set[str] = set()
@@ -289,16 +277,14 @@ class RehearsalTally:
             self.by_cell.setdefault(combination, CellResults(result)).add(result)
         if summary.verdict not in (Verdict.LAID, Verdict.VOID):
             self._update_worst(summary)
-        if summary.verdict in (Verdict.DONE, Verdict.REFUSED) and _has_lost_quorum(summary):
+        if summary.verdict in (Verdict.DONE, Verdict.REFUSED, Verdict.RISK) and _has_lost_quorum(summary):
             self.passed_with_quorum_loss += 1
-            loss = Stall(summary.without, summary.case, needs_repair=summary.ends_without_quorum)
-            self.worst_quorum_loss = select_worse(self.worst_quorum_loss, loss)
+        self.damage.add(name, summary)
         if summary.has_failed:
             self.by_invariant.update(violated_invariants(summary))
             self._add_failure(summary, name, summary.problems[0], "", self._failures)
         elif summary.verdict is Verdict.LAID:
             explanation, first = summary.problems[:2]
-            self.exempt_damage.setdefault(classify_damage(summary), set()).add(name)
             self._add_failure(summary, name, first, str(explanation), self._attributed_failures)
 
     def _update_worst(self, summary: RunSummary) -> None:

@@ -15,7 +15,7 @@ from harness.cluster.forecast import Standing
 from harness.cluster.runs.lab_state import with_lab_reports
 from harness.errors import WaitTimeout
 from harness.executor import Capability, LabExecutor
-from harness.runner.executor_wrapper import ExecutorWrapper
+from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 
 CHECK_INTERVAL = 0.1
 """The simulated seconds between two checks in the simulator."""
@@ -126,8 +126,16 @@ class ToleranceLog(ExecutorWrapper):
         self.periods: list[Period] = []
         self.views: dict[Period, ClusterView] = {}
         """The state of the cluster at the start of each period."""
+        self.first_change_at: float | None = None
+        """The time of the current step's first change."""
+
+    def perform[T](self, action: ExecutorCall[T]) -> T:
+        if self.first_change_at is None:
+            self.first_change_at = self._lab.now()
+        return super().perform(action)
 
     def start_step(self, number: int, title: str) -> None:
+        self.first_change_at = None
         self._update()
         self._start_period(number, title)
 

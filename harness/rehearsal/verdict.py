@@ -45,24 +45,29 @@ class Verdict(Enum):
     - ``UNSAFE`` fails: a safety invariant was violated.
     - ``STUCK`` fails: the run was safe, but did not reach the expected final state, or stalled writes for too long.
     - ``VOID`` proves nothing, because the fault had no effect.
-    - ``LAID`` is a failure that the same fault also causes without a procedure (:mod:`harness.rehearsal.control_run`).
-      It is assigned after the run, and counts as neither a pass nor a failure of the procedure.
+    - ``LAID`` is neither a pass nor a failure: the fault does as much damage without the procedure.
+    - ``RISK`` passes: the fault does more damage than without the change, and the procedure cannot avoid that.
+
+    :mod:`harness.rehearsal.control_run` assigns the last two after the run.
     """
 
     DONE = "done"
     REFUSED = "refused"
     VOID = "void"
     LAID = "laid"
+    RISK = "risk"
     STUCK = "stuck"
     UNSAFE = "unsafe"
 
     @property
     def label(self) -> str:
         """The word for this verdict in human-readable output. JSON uses the value."""
-        return {Verdict.VOID: "no effect", Verdict.LAID: "exempt"}.get(self, self.value)
+        return {Verdict.VOID: "no effect", Verdict.LAID: "exempt", Verdict.RISK: "added risk"}.get(self, self.value)
 
 
 FAILING_VERDICTS = (Verdict.UNSAFE, Verdict.STUCK)
+VERDICTS_OF_FAULT = (Verdict.LAID, Verdict.RISK)
+"""The verdicts of the runs that need a repair because of their fault. The first reason of such a run explains that."""
 
 
 @dataclass(frozen=True, slots=True)

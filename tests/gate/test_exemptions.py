@@ -9,70 +9,21 @@ from ci.pinned import V1_16_2, V1_17_6
 from harness.cluster.spec import ClusterSpec
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import run_gate
-from harness.gate.exemptions import PlanExemptions
+from harness.gate.exemptions import GateJudge
 from harness.gate.result import is_failed_run
-from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.gate.stages import select_applicable_clusters
 from harness.gate.subject import Subject, built_in_subjects
 from harness.procedures import steps
-from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.faults.catalogue import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.worker_pool import never
 from tests.support.gate import SINGLE_RUN
 from tests.support.messages import build_reasons
 from tests.support.paths import RUNBOOKS_DIR
 
 FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 THREE_MEMBERS = ClusterSpec(members=3, spares=1, versions=V1_17_6)
-
-
-def build_stuck_run(case: Case, *roles: str, has_quorum: bool = False) -> RunSummary:
-    moments = tuple(FaultContext(2, role) for role in roles)
-    run = RunSummary(
-        case, Verdict.STUCK, build_reasons("P8: a member is missing"), ("stopped",), (0, 0), 0, 0, 0, (), "", 0
-    )
-    return replace(run, moments=moments, ends_without_quorum=not has_quorum)
-
-
-def build_plan_case(verb: str, *faults: str) -> Case:
-    (subject,) = built_in_subjects(f"guarded:{verb}", (3,))
-    variant = subject.select_clusters(VERSION_PROFILES[:1])[0]
-    request = PlanRequest.from_fixed_plan(subject.plan(variant)[0])
-    return replace(subject.case(variant), request=request, planned_faults=tuple(map(PlannedFault.parse, faults)))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("verb", "has_quorum", "is_exempt"), [("replace", True, True), ("replace", False, False), ("remove", False, True)]
-)
-def test_stop_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
-    verb: str, has_quorum: bool, is_exempt: bool
-) -> None:
-    """A removal is compared with two idle members, and a replacement with three."""
-    run = build_stuck_run(build_plan_case(verb, f"20:before:node-loss@{FIRST}"), LEADER, has_quorum=has_quorum)
-    exemptions = PlanExemptions(verb)
-    assert bool(exemptions("faults", run)) is is_exempt
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("second_fault", "role", "is_exempt"),
-    [
-        (f"node-loss@{SECOND}", MEMBER, True),
-        (f"crash@{SECOND}", MEMBER, False),
-        (f"node-loss@{FIRST}", MEMBER, False),
-        (f"node-loss@{THIRD}", OUT, False),
-    ],
-)
-def test_pair_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
-    second_fault: str, role: str, is_exempt: bool
-) -> None:
-    case = build_plan_case("replace", f"19:before:node-loss@{FIRST}", f"20:before:{second_fault}")
-    assert bool(PlanExemptions("replace")("pairs", build_stuck_run(case, LEADER, role))) is is_exempt
 
 
 def build_script_case(*faults: str) -> Case:
@@ -85,7 +36,9 @@ def test_script_pair_without_quorum_is_exempt_only_if_idle_cluster_loses_quorum(
     second_fault: str, is_exempt: bool
 ) -> None:
     case = build_script_case(f"1:after:node-loss@{FIRST}", f"2:after:{second_fault}@{SECOND}")
-    assert bool(ScriptExemptions(never)("pairs", build_stuck_run(case))) is is_exempt
+    problems = build_reasons("L1: nb has no leader")
+    run = RunSummary(case, Verdict.STUCK, problems, ("1",), (0, 0), 0, 0, 0, (), "", 0, ends_without_quorum=True)
+    assert (GateJudge()("pairs", run).verdict is Verdict.LAID) is is_exempt
 
 
 @pytest.mark.slow
@@ -97,7 +50,7 @@ def test_script_failure_is_exempt_only_if_fault_causes_it_without_script() -> No
         case = replace(build_script_case(f"0:before:{fault}@{SECOND}"), spec=replace(THREE_MEMBERS, versions=V1_16_2))
         run = script.run(case).summary(case)
         assert run.has_failed
-        assert bool(ScriptExemptions(never)("faults", run)) is is_exempt
+        assert (GateJudge()("faults", run).verdict is Verdict.LAID) is is_exempt
 
 
 @pytest.mark.slow

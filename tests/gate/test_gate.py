@@ -24,7 +24,6 @@ from harness.gate.cluster_matrix import (
     find_target_node,
 )
 from harness.gate.engine import run_gate
-from harness.gate.exemptions import find_single_fault_exemption
 from harness.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
@@ -338,8 +337,7 @@ def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> No
             subject.case(variant), planned_faults=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),)
         )
         stuck = replace(single_run.run(case), verdict=Verdict.STUCK, problems=build_reasons(stale_member))
-        (failure,) = group_failures([("faults", variant, stuck)])
-        assert bool(find_single_fault_exemption(failure.shortest_run, "remove", Controls())) == is_exempt
+        assert Controls().judge(stuck).has_failed != is_exempt
 
 
 def test_misspelled_procedure_name_lists_valid_names() -> None:

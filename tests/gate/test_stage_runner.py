@@ -9,7 +9,7 @@ import pytest
 
 from harness.cluster.problems import WRITE_STALL
 from harness.gate.baselines.inheritance import BaseRuns
-from harness.gate.exemptions import ExemptionCheck, find_pair_exemption, is_stuck_pair
+from harness.gate.exemptions import GateJudge
 from harness.gate.report.github import format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
@@ -24,6 +24,7 @@ from harness.gate.subject import built_in_subjects
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.control_run import Controls
 from harness.rehearsal.depth import QUICK_GATE_RUNS, Depth
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
@@ -85,12 +86,16 @@ def stall_at_first_steps(case: Case) -> RunSummary:
 def run_gate(
     simulate: Simulator,
     settings: GateSettings = NO_LIMIT,
-    find_exemption: ExemptionCheck = lambda stage, run: (
-        find_pair_exemption(run, ()) if is_stuck_pair(stage, run) else ""
-    ),
+    find_exemption: Callable[[str, RunSummary], str] | None = None,
     repeat: Simulator | None = None,
 ) -> GateResult:
-    runner = StageRunner(STAGES, settings, lambda *_: None, settings.clock(), find_exemption)
+    def judge(stage: str, run: RunSummary) -> RunSummary:
+        if find_exemption is None:
+            return GateJudge(Controls(succeed))(stage, run)
+        reason = find_exemption(stage, run)
+        return replace(run, verdict=Verdict.LAID, problems=build_reasons(reason)) if reason else run
+
+    runner = StageRunner(STAGES, settings, lambda *_: None, settings.clock(), judge)
     runner.run_cases(lambda cases: map(simulate, cases))
     runner.confirm_failures(repeat or simulate)
     return runner.result(SUBJECT, "")
@@ -293,3 +298,15 @@ def test_suggested_stall_limit_covers_every_fault_free_case(seed: int, has_faile
 def generate_corpus() -> Iterator[StageCase]:
     yield StageCase("corpus", SMALL, Case(REQUEST, planned_faults=(build_fault(1),)))
     yield from generate_seeds("corpus", range(99, 100))
+
+
+def test_added_risk_passes_and_is_reported() -> None:
+    def lose_quorum(case: Case) -> RunSummary:
+        return replace(succeed(case), ends_without_quorum=bool(case.planned_faults))
+
+    result = run_gate(lose_quorum)
+    assert (result.verdict, result.exempt_runs) == (PASSED, 0)
+    (data,) = gate_data([result])["subjects"]
+    assert {risk["damage"] for risk in data["addedRisks"]} == {"lasting-quorum-loss"}
+    assert "added risk" in format_job_summary([result])
+    assert not gate_data([run_gate(succeed)])["subjects"][0]["addedRisks"]

@@ -57,4 +57,4 @@ def test_replacement_is_not_blamed_for_installer_rollout_that_second_cluster_del
     run = single_run.run(Case(case.request, case.spec, (PlannedFault(last_step, Position.BEFORE, "reinstall"),)))
     assert "S15" in violated_invariants(run)
     assert "P2" not in violated_invariants(run)
-    assert not Controls().attribute_failure(run).has_failed
+    assert not Controls().judge(run).has_failed

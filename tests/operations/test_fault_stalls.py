@@ -6,7 +6,7 @@ from harness.cluster import Versions, northd
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from harness.rehearsal import single_run
-from harness.rehearsal.control_run import idle_cluster_case
+from tests.support.idle_cases import idle_cluster_case
 from tests.support.known_failures import find_unlisted, stored_cases
 from tests.support.truth.fault_stalls import (
     CHANGES,

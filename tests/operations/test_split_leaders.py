@@ -10,9 +10,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures.diagnosis import findings
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.control_run import idle_cluster_case
 from harness.rehearsal.replay import replay_case
 from harness.runner import Runner, start_guard
+from tests.support.idle_cases import idle_cluster_case
 from tests.support.messages import mentions
 from tests.support.truth.fault_stalls import FIRST, FOURTH, MARGIN, SECOND, THIRD, V1_15_24
 

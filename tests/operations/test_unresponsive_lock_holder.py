@@ -19,12 +19,13 @@ from harness.procedures.steps import Label, PauseRollout, RolloutStatus, Sleep, 
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.transfer import is_lock_stuck
 from harness.rehearsal import single_run
-from harness.rehearsal.control_run import idle_cluster_case
-from harness.rehearsal.idle_stall import measure_idle_stall
+from harness.rehearsal.control_run import create_control_case
+from harness.rehearsal.damage import DamageLevel
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Runner
 from harness.runner.guards import LockGuard
 from harness.scenario import leader
+from tests.support.idle_cases import idle_cluster_case
 from tests.support.northd_lock import give_lock_to, give_lock_to_follower
 from tests.support.operations.operators import Operators
 from tests.support.operations.step_hooks import call_before_steps
@@ -141,11 +142,9 @@ def test_stopping_run_frees_lock_of_holder_that_has_just_failed(lab, reconnects,
 def test_rehearsal_reports_stall_of_idle_cluster_as_ending_by_itself():
     # The lock starts on the first node, and stays there when the leaders move.
     case = idle_cluster_case(SPEC, "node-loss", FIRST, move_leader=True)
-    stall = measure_idle_stall(case)
-    assert 119 <= stall.seconds <= 123
-    assert not stall.needs_repair
-    summary = single_run.run(stall.case)
-    assert summary.verdict is Verdict.DONE
+    control = single_run.run(create_control_case(single_run.run(case)))
+    assert 119 <= max(control.stalls) <= 123
+    assert (control.verdict, control.damage) == (Verdict.DONE, DamageLevel.STALL)
 
 
 def run_steps(lab, *steps):

@@ -19,6 +19,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util import signals
+from tests.support.idle_cases import exempt
 from tests.support.messages import build_reasons, numbers_in
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
@@ -176,8 +177,8 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
     monkeypatch.setattr(campaign, "StopFlag", lambda: stop)
     monkeypatch.setattr(
         control_run.Controls,
-        "attribution_reason",
-        lambda _self, summary: "caused by the fault" if summary.has_failed else "",
+        "judge",
+        lambda _self, run: exempt(run) if run.has_failed else run,
     )
     result = rehearse(removal_plan(), jobs=1, seconds=600.0, **SMALL_REHEARSAL)
     assert (result.tally.runs, result.tally.failed_runs, len(result.tally.attributed_failures)) == (

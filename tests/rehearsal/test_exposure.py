@@ -40,7 +40,7 @@ def summary(
 ) -> RunSummary:
     case = replace(build_case("remove", 3), planned_faults=(PlannedFault.parse(f"9:before:{fault}@node"),))
     run = RunSummary(case, verdict, (), (), (without + 3.0, 1.0), 0.0, without, 0, (), "", 0.0)
-    return replace(run, moments=(FaultContext(2, role, tolerance=tolerance),))
+    return replace(run, moments=(FaultContext("node", role, tolerance=tolerance),))
 
 
 @pytest.mark.slow

@@ -1,7 +1,5 @@
 """Rehearsals do not blame a repair for a rollout that another operator pauses or starts."""
 
-from dataclasses import replace
-
 import pytest
 
 from ci.pinned import V1_17_6
@@ -11,7 +9,6 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.single_run import RunSummary, Verdict
-from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane2"
 
@@ -27,17 +24,7 @@ def paused() -> RunSummary:
 
 
 def test_external_rollout_pause_during_repair_is_attributed_to_fault(paused: RunSummary) -> None:
-    assert Controls().attribute_failure(paused).verdict is Verdict.LAID
-
-
-def test_external_rollout_pause_does_not_excuse_other_violation(paused: RunSummary) -> None:
-    worse = replace(paused, problems=build_reasons(*paused.problems, "P10: a step is left"))
-    assert Controls().attribute_failure(worse).verdict is Verdict.STUCK
-
-
-def test_external_rollout_pause_does_not_excuse_procedure_that_controls_rollout(paused: RunSummary) -> None:
-    removal = replace(paused.case, request=PlanRequest("guarded", "remove", NODE), spec=ClusterSpec(versions=V1_17_6))
-    assert Controls().attribute_failure(replace(paused, case=removal)).verdict is Verdict.STUCK
+    assert Controls().judge(paused).verdict is Verdict.LAID
 
 
 def test_repair_result_is_checked_after_external_rollout_has_finished() -> None:

@@ -18,6 +18,7 @@ from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
+from tests.support.idle_cases import exempt
 from tests.support.messages import build_reasons, labeled, mentions, numbers_in
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
@@ -84,8 +85,8 @@ def test_shrinking_does_not_turn_failure_into_exempt_run(monkeypatch: pytest.Mon
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     monkeypatch.setattr(
         Controls,
-        "attribution_reason",
-        lambda _, run: "" if run.case.planned_faults == case.planned_faults else "exempt",
+        "judge",
+        lambda _, run: run if run.case.planned_faults == case.planned_faults else exempt(run),
     )
     (failure,) = json.loads(ovnswap(*ONE_CRASH, "-o", "json").stdout)["failing"]
     assert failure["replay"].endswith(str(case.planned_faults[0]))
@@ -93,8 +94,10 @@ def test_shrinking_does_not_turn_failure_into_exempt_run(monkeypatch: pytest.Mon
 
 @pytest.mark.slow
 def test_details_count_exempt_runs_and_metrics_leave_them_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    exempt = summary(Verdict.LAID, "wipe does the same", "nb has no leader", seconds=900.0)
-    monkeypatch.setattr(worker_pool, "run", lambda *_: iter([exempt] * 7 + [summary(Verdict.DONE, seconds=12.0)] * 5))
+    exempt_run = summary(Verdict.LAID, "wipe does the same", "nb has no leader", seconds=900.0)
+    monkeypatch.setattr(
+        worker_pool, "run", lambda *_: iter([exempt_run] * 7 + [summary(Verdict.DONE, seconds=12.0)] * 5)
+    )
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     data = json.loads(ovnswap(*ONE_CRASH, "-o", "json").stdout)
     assert (data["exemptRuns"], data["passedWithQuorumLoss"]) == (7, 5)

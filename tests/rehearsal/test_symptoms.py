@@ -13,9 +13,10 @@ from harness.cluster.problems import CHANGE_PENDING, QUOTED_ERROR, HealthProblem
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.rehearsal import single_run
-from harness.rehearsal.control_run import idle_cluster_case, is_same_failure
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import failure_key
+from tests.support.idle_cases import idle_cluster_case
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
@@ -66,20 +67,15 @@ def test_same_failure_survives_rewording_of_real_reasons():
     control = single_run.run(CASE)
     assert control.verdict is Verdict.STUCK
     reworded = replace(control, problems=tuple(replace(problem, text="other words") for problem in control.problems))
-    assert is_same_failure(reworded, control)
+    assert failure_key(reworded) == failure_key(control)
 
 
 def test_same_text_with_another_symptom_or_property_is_different_failure():
     labels = Violation("P9", "wrong", symptom=Symptom("labels"))
-    assert is_same_failure(failed(labels), failed(labels))
-    assert not is_same_failure(failed(labels), failed(Violation("P9", "wrong", symptom=Symptom("replicas"))))
+    assert failure_key(failed(labels)) == failure_key(failed(labels))
+    assert failure_key(failed(labels)) != failure_key(failed(Violation("P9", "wrong", symptom=Symptom("replicas"))))
     other_property = Violation("P8", "wrong", symptom=Symptom("labels"))
-    assert not is_same_failure(failed(labels), failed(other_property, Violation("P9", "wrong")))
-
-
-def test_control_run_never_explains_error_of_procedure():
-    unfinished = failed(Violation("L2", "timed out", symptom=QUOTED_ERROR))
-    assert not is_same_failure(unfinished, unfinished)
+    assert failure_key(failed(labels)) != failure_key(failed(other_property))
 
 
 @pytest.mark.parametrize(

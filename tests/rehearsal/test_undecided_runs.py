@@ -39,7 +39,6 @@ def wipe() -> RunSummary:
 def rehearse(monkeypatch: pytest.MonkeyPatch, workers: Workers, *, total: int) -> Rehearsal:
     monkeypatch.setattr(worker_pool, "run", lambda _cases, _jobs, _backend, stop, *_: workers(stop))
     monkeypatch.setattr(campaign, "_check_determinism", lambda *_: DeterminismCheck())
-    monkeypatch.setattr(campaign, "_compare_with_idle_cluster", lambda *_: None)
     request = RehearsalRequest(REMOVAL, ReplayArguments(""), "sim", "sim", (), has_explicit_faults=True, budget=3600)
     cases = RehearsalCases((), total, 1, 1, ("wipe",), {})
     with stop_on_signals() as stop:
@@ -73,7 +72,7 @@ def test_timeout_in_control_run_leaves_failure_undecided(monkeypatch: pytest.Mon
             stop.deadline = 0.0
             raise Halted
 
-        monkeypatch.setattr(Controls, "attribution_reason", time_out)
+        monkeypatch.setattr(Controls, "judge", time_out)
         yield from (wipe, succeed(wipe.case))
 
     result = rehearse(monkeypatch, run, total=2)
@@ -94,6 +93,6 @@ def test_signal_keeps_failure_that_was_decided(monkeypatch: pytest.MonkeyPatch, 
         yield wipe
         yield from stop_with(signal.SIGTERM, [wipe])(stop)
 
-    monkeypatch.setattr(Controls, "attribution_reason", lambda *_: "")
+    monkeypatch.setattr(Controls, "judge", lambda _, run: run)
     result = rehearse(monkeypatch, run, total=2)
     assert (result.verdict, result.tally.failed_runs) == (FAILED, 1)

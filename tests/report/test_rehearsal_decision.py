@@ -12,8 +12,9 @@ from harness.invariants.liveness import WriteOutage
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.campaign import ReplayArguments
+from harness.rehearsal.case import Position
+from harness.rehearsal.damage import ControlResult, DamageLevel
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import Stall
 from harness.report.page import render
 from harness.report.plan_changes import Change, change_lines, list_changes
 from harness.report.rehearsal.baseline import Baseline, record_baseline
@@ -49,7 +50,7 @@ def exempt_run(fault: str, *reasons: str) -> RunSummary:
 def test_terminal_and_top_of_page_show_same_decision_without_fault_names() -> None:
     decision, text = decide(), format_rehearsal(build_rehearsal())
     top = Reader(render(build_page()).partition("<body>")[2].partition("Evidence</h2>")[0]).text
-    phrases = [decision.recommendation, decision.summary, *(part for risk in decision.risks for part in risk)]
+    phrases = [decision.recommendation, decision.summary, *(part for risk in decision.risks for part in risk[:3])]
     for output in (text, top):
         assert mentions(output, *phrases, "ovnswap abort --rollback", "10.7.0.3", "v1.14.5")
         assert not any(name in output for name in ("bridge", "wipe", "foreign-pause", "--at"))
@@ -88,11 +89,10 @@ def test_duration_is_total_with_pauses_between_steps() -> None:
     assert with_pauses == without_pauses + len(baseline.plan.steps) - 1
 
 
-def test_headline_attributes_risks_to_faults_without_run_counts() -> None:
+def test_headline_has_no_run_counts() -> None:
     header = Reader(render(build_page()).partition("<body>")[2].partition("</header>")[0]).text
-    assert mentions(header, "no harm", "risks come from the faults")
+    assert mentions(header, "Without a fault", "no harm")
     assert not any(word in header for word in ("exempt", "none failed", "lost quorum"))
-    assert "risk" not in decide((CRASH,), exposure=None).finding
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_headline_attributes_risks_to_faults_without_run_counts() -> None:
     ],
 )
 def test_procedure_is_not_called_harmless_without_evidence(changes: dict[str, Any]) -> None:
-    assert not decide(**changes).finding
+    assert "no harm" not in decide(**changes).finding
 
 
 def test_rollback_says_what_to_do_without_quorum() -> None:
@@ -136,7 +136,7 @@ def test_risks_list_worst_damage_first_and_say_what_prevents_it() -> None:
     paused = exempt_run("6:before:foreign-pause", "L1: the rollout is paused")
     wiped = exempt_run("2:before:wipe@ams-2", "L1: no leader", "S15: nb has 2 cluster ids")
     first, second = decide((paused, paused, wiped), exposure=None).risks
-    assert mentions(" ".join(first), "deleted", "Split brain", "without the change")
+    assert mentions(" ".join(first[:3]), "deleted", "Rows can be lost", "without the change")
     assert "freeze" in second.outlook
     assert "without the change" not in second.outlook
 
@@ -146,10 +146,36 @@ def test_risks_list_worst_damage_first_and_say_what_prevents_it() -> None:
     [({}, "Heals"), ({"stalls_until_repair": True}, "repair"), ({"stalls_until_rerun": True}, "rerun")],
 )
 def test_stall_risk_says_how_it_ends(ending: dict[str, bool], outlook: str) -> None:
-    run = faulty_run("9:during:node-loss@ams-1", stalls=(3.0, 71.0), **ending)
-    (risk,) = decide((run,), exposure=None, idle_stall=Stall(12.0, CASE)).risks
-    assert mentions(risk.outlook, outlook, "12 s")
-    assert ("Heals" in risk.outlook) == (not ending)
+    control = ControlResult(DamageLevel.STALL, 12.0, frozenset())
+    run = faulty_run("9:during:node-loss@ams-1", stalls=(3.0, 71.0), control=control, **ending)
+    (risk,) = decide((run,), exposure=None).risks
+    assert mentions(risk.outlook, outlook)
+    assert ("12 s" in risk.outlook, risk.is_added) == (not ending, bool(ending))
+
+
+def test_added_risk_comes_first_once_with_its_worst_result_and_window() -> None:
+    harmless = ControlResult(DamageLevel.NONE, 1.0, frozenset())
+    split = {"verdict": Verdict.RISK, "problems": build_reasons("added", "S15: nb has 2 cluster ids")}
+    runs = (
+        exempt_run("2:before:stale-disk@ams-1", "S17: nb lacks rows"),
+        faulty_run("2:before:wipe@ams-2", stalls=(90.0, 1.0), control=harmless),
+        faulty_run("5:before:wipe@ams-2", control=harmless, **split),
+        faulty_run("9:before:wipe@ams-1", control=harmless, **split),
+    )
+    times = {(step, Position.BEFORE): at for step, at in ((2, 0.0), (5, 8.0), (7, 41.0), (9, 50.0), (10, 54.0))}
+    decision = decide(runs, exposure=None, point_times=times)
+    added, existing = decision.risks
+    assert (added.is_added, existing.is_added) == (True, False)
+    assert mentions(" ".join(added[:3]), "deleted", "Rows can be lost", "37 s")
+    assert mentions(decision.finding, "change can lose rows")
+    assert mentions(decide(runs[:1]).finding, "lose rows", "without the change")
+    assert "lose rows" not in decide(runs[1:2]).finding
+
+
+def test_exposure_is_stated_in_pod_restarts() -> None:
+    exposure = replace(build_rehearsal().exposure, pod_restarts=6)
+    (risk,) = decide((CRASH,), exposure=exposure).risks
+    assert numbers_in(risk.condition) == [6]
 
 
 @pytest.mark.parametrize("fault", ["restart", "crash", "one-way", "blocked-raft-ports"])
@@ -164,9 +190,9 @@ def test_risk_of_link_fault_names_node_as_one_end() -> None:
 
 
 def test_risks_include_longest_quorum_loss() -> None:
-    runs = (replace(CRASH, without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
+    runs = (replace(CRASH, without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0, stalls=(20.0, 20.0)))
     (risk,) = decide(runs, exposure=None).risks
-    assert mentions(" ".join(risk), "link", "Quorum loss", "17 s")
+    assert mentions(" ".join(risk[:3]), "link", "Quorum loss", "17 s")
 
 
 def test_finished_run_with_long_stall_is_not_called_stuck() -> None:

@@ -15,11 +15,10 @@ from harness.cluster.runs.events import Event, EventKind
 from harness.cluster.runs.lab_state import PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.damage import ControlResult, DamageLevel
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
-from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.single_run import Verdict, _is_longest_stall_lasting
-from harness.rehearsal.statistics import Stall
 from harness.report.page import render
 from harness.report.rehearsal.json_data import rehearsal_data
 from harness.report.rehearsal.stalls import ENDED_BY_RERUN, format_run_stalls
@@ -29,7 +28,8 @@ from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, mentions
 from tests.support.rehearsal_page import CASE, FAULT_FREE, build_page, build_rehearsal, faulty_run, format_rehearsal
 
-NODE_LOSS = faulty_run("9:during:node-loss@ams-1", stalls=(48.0, 71.0))
+CONTROL = ControlResult(DamageLevel.STALL, 12.0, frozenset())
+NODE_LOSS = faulty_run("9:during:node-loss@ams-1", stalls=(48.0, 71.0), control=CONTROL)
 RUNS = (
     faulty_run("3:before:crash@ams-1", stalls=(5.0, 6.0)),
     NODE_LOSS,
@@ -46,7 +46,7 @@ REPLACE = ("rehearse", "replace", "kube-ovn-control-plane2", "--with", "kube-ovn
 
 
 def test_stalls_separate_other_actors_and_omit_exempt_and_ineffective_runs() -> None:
-    data = rehearsal_data(build_rehearsal(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE)))
+    data = rehearsal_data(build_rehearsal(RUNS, fault_free_stall=2.0))
     stalls = data["stalls"]
     assert stalls["withoutFault"]["seconds"] == 2.0
     assert (stalls["withFault"]["seconds"], stalls["withFault"]["faults"]) == (71.0, ["9:during:node-loss@ams-1"])
@@ -56,7 +56,7 @@ def test_stalls_separate_other_actors_and_omit_exempt_and_ineffective_runs() -> 
 
 
 def test_details_have_stalls_and_their_replay_commands() -> None:
-    rehearsal = build_rehearsal(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE))
+    rehearsal = build_rehearsal(RUNS, fault_free_stall=2.0)
     text = format_rehearsal(rehearsal, details=True)
     assert mentions(text, " 2 s", "71 s", "12 s", "640 s", "--at 9:during:node-loss@ams-1", "--at 7:during:reinstall")
     assert "wipe" in text
@@ -65,7 +65,7 @@ def test_details_have_stalls_and_their_replay_commands() -> None:
 
 @pytest.mark.parametrize(("idle", "is_long"), [(40.0, True), (41.0, False)])
 def test_stall_is_long_only_if_stall_far_exceeds_idle_cluster(idle: float, is_long: bool) -> None:
-    rehearsal = build_rehearsal((NODE_LOSS,), idle_stall=Stall(idle, CASE))
+    rehearsal = build_rehearsal((replace(NODE_LOSS, control=replace(CONTROL, stall=idle)),))
     assert rehearsal_data(rehearsal)["stalls"]["withFault"]["isLong"] == is_long
 
 
@@ -100,7 +100,7 @@ def test_text_and_page_name_step_of_fault() -> None:
 
 
 def test_page_has_stalls_and_exempt_runs_before_grid() -> None:
-    html = render(build_page(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE)))
+    html = render(build_page(RUNS, fault_free_stall=2.0))
     top = Reader(html.partition('<section class="results-grid">')[0]).text
     assert mentions(top, "2 s", "71 s", "12 s", "640 s", "--at 7:during:reinstall", "--at 2:before:wipe@ams-2")
 
@@ -148,31 +148,6 @@ def build_case(*faults: str, members: int = 3) -> Case:
         spec=ClusterSpec(members=members, versions=V1_17_6),
         planned_faults=tuple(map(PlannedFault.parse, faults)),
     )
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("fault", "members", "shortest", "longest", "needs_repair"),
-    [
-        ("clients-only@leaver", 3, 45, 60, False),
-        ("node-loss@leaver", 3, 3, 30, False),
-        ("node-loss@leaver", 2, 180, 260, True),
-        ("old-node-gone", 3, 3, 30, False),
-        ("operator-pauses", 3, 0, 0, False),
-    ],
-)
-def test_idle_stall_is_worst_of_all_members(
-    fault: str, members: int, shortest: int, longest: int, needs_repair: bool
-) -> None:
-    stall = measure_idle_stall(build_case(f"9:before:{fault}", members=members))
-    assert stall is not None
-    assert shortest <= stall.seconds <= longest
-    assert stall.needs_repair == needs_repair
-
-
-def test_idle_stall_is_unknown_for_fault_pair_or_after_deadline() -> None:
-    assert measure_idle_stall(build_case("1:before:crash@first", "2:before:crash@first")) is None
-    assert measure_idle_stall(build_case("1:before:crash@first"), is_stopped=lambda: True) is None
 
 
 @pytest.mark.slow

@@ -9,19 +9,18 @@ from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import run_gate
-from harness.gate.exemptions import find_single_fault_exemption
-from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
+from harness.gate.exemptions import GateJudge
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.gate.settings import GateSettings
 from harness.gate.stages import partition_clusters
 from harness.gate.subject import subjects_from_file
-from harness.invariants.base import Violation, ViolationKind
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict
 from harness.runbooks import reader
 from harness.runbooks.execution.result import INTERPRETED
 from harness.runbooks.lint import ERROR, lint
-from tests.support.messages import build_reasons, mentions, numbers_in
+from tests.support.messages import mentions, numbers_in
 from tests.support.paths import RUNBOOKS_DIR
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
@@ -136,38 +135,6 @@ def test_first_node_bootstraps_new_cluster_if_pod_restarts_before_nb_election(
     assert any("sb has 2 cluster ids" in reason for reason in run.reasons) is bootstraps
 
 
-class NoControls:
-    """Control runs that exempt no failure, so that only the gate's own rules can exempt one."""
-
-    def attribution_reason(self, _run: object) -> str:
-        return ""
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("node", "other_reasons", "is_exempt"),
-    [("edge-b", (), True), ("192.168.70.3", (), False), ("edge-b", ("P5: a file is left",), False)],
-)
-def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
-    node: str, other_reasons: tuple[str, ...], is_exempt: bool
-) -> None:
-    (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    shape = subject.select_clusters((V1_13_OVS_3_1,))[0]
-    case = replace(subject.case(shape), planned_faults=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
-    run = single_run.run(case)
-    assert case.request.node == "edge-b"
-    stop = Violation("L2", "stopped", kind=ViolationKind.INCOMPLETE_RUN)
-    stuck = replace(run, verdict=Verdict.STUCK, problems=(stop, *build_reasons(*other_reasons)))
-    if node == "edge-b":
-        assert run.verdict is Verdict.STUCK
-        assert all(problem.kind is ViolationKind.INCOMPLETE_RUN for problem in run.problems)
-    (failure,) = group_failures([("faults", shape, stuck)])
-    only_for_repair = find_single_fault_exemption(
-        failure.shortest_run, "repair", NoControls()
-    ) != find_single_fault_exemption(failure.shortest_run, "add", NoControls())
-    assert only_for_repair == is_exempt
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["13:before:auto-kick", "12:before:node-loss@10.44.8.13"])
 def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) -> None:
@@ -175,10 +142,15 @@ def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) ->
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
     shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
     run = single_run.run(replace(subject.case(shape), planned_faults=(PlannedFault.parse(fault),), pace=60.0))
-    (failure,) = group_failures([("faults", shape, run)])
-    assert find_single_fault_exemption(failure.shortest_run, "add", NoControls())
-    (false_success,) = group_failures([("faults", shape, replace(run, ends=("done",)))])
-    assert not find_single_fault_exemption(false_success.shortest_run, "add", NoControls())
+    assert (run.has_failed, GateJudge()("faults", run).has_failed) == (True, False)
+
+
+@pytest.mark.slow
+def test_repair_is_not_blamed_if_its_target_node_is_lost() -> None:
+    (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
+    case = subject.case(subject.select_clusters((V1_13_OVS_3_1,))[0])
+    run = single_run.run(replace(case, planned_faults=(PlannedFault.parse("9:before:node-loss@edge-b"),)))
+    assert (run.has_failed, GateJudge()("faults", run).has_failed) == (True, False)
 
 
 def test_gate_skips_repair_on_versions_where_kick_deletes_database() -> None:

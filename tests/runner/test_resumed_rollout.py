@@ -14,10 +14,10 @@ from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.control_cases import list_steps
 from harness.rehearsal.faults.injection import FaultInjector
 from harness.rehearsal.verdict import Verdict
 from harness.runner.resumed_rollout import ResumedRolloutGuard
+from tests.support.step_lookup import build_plan_of
 from tests.support.views import healthy, names_of
 
 HEALTHY = healthy(3, 1).view()
@@ -67,7 +67,7 @@ def test_guard_leaves_rollout_to_other_operator_who_has_paused_it(is_own_pause: 
 
 def reinstall_before_last(request: PlanRequest, kind: type[steps.Step]) -> Case:
     case = Case(request, ClusterSpec(spares=1, versions=V1_16_2))
-    number = max(number for number, step in enumerate(list_steps(case), 1) if isinstance(step, kind))
+    number = max(number for number, step in enumerate(build_plan_of(case).steps, 1) if isinstance(step, kind))
     return replace(case, planned_faults=(PlannedFault(number, Position.BEFORE, "reinstall"),))
 
 

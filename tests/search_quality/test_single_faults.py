@@ -1,7 +1,7 @@
 """Check that a guarded procedure completes or stops safely after any single fault.
 
-The tests use a fixed sample of the injection points. ``ovnswap rehearse`` tries all of them. A failure is attributed to
-the fault if the fault does the same damage without a procedure. This is accepted only for certain fault types.
+The tests use a fixed sample of the injection points. ``ovnswap rehearse`` tries all of them. Only certain fault
+types may leave a cluster that needs a repair.
 """
 
 from collections.abc import Sequence
@@ -65,13 +65,14 @@ def test_guarded_procedure_survives_any_single_fault(ovn_backend: str, plan_requ
         list(single_faults.single_faults(case, single_faults.find_injection_points(case), all_faults))
     )
     assert len(cases) > 500
-    summaries = [CONTROLS.attribute_failure(single_run.run(sampled, ovn_backend)) for sampled in sample(cases)]
+    runs = [single_run.run(sampled, ovn_backend) for sampled in sample(cases)]
+    summaries = [CONTROLS.judge(run) for run in runs]
     bad = [
         f"{summary.case.planned_faults[0]}: {summary.verdict.value}: {summary.reasons[0]}"
         for summary in summaries
         if summary.has_failed
     ]
     assert bad == []
-    attributed = {summary.case.planned_faults[0].fault_name for summary in summaries if summary.verdict is Verdict.LAID}
+    attributed = {summary.case.planned_faults[0].fault_name for summary in runs if summary.has_failed}
     assert attributed <= set(ATTRIBUTABLE_FAULTS)
     assert sum(summary.verdict is Verdict.DONE for summary in summaries) >= SAMPLE / 2, "too few runs completed"

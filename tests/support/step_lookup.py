@@ -6,6 +6,7 @@ from contextlib import closing
 from dataclasses import replace
 from functools import cache
 
+from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
 from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
@@ -44,3 +45,9 @@ def titles_of(*command: str) -> list[str]:
 def at(fault: str, *command: str) -> tuple[str, str]:
     """Return the ``--at`` option of ``ovnswap rehearse COMMAND`` for a fault whose step is given by title."""
     return "--at", _numbered(titles_of(*command), fault)
+
+
+def build_plan_of(case: Case) -> Plan:
+    """Return the plan that ``case`` runs in its first attempt."""
+    with closing(open_lab(replace(case, planned_faults=()))) as lab:
+        return build_plan(case.request, lab.view(), lab.files)

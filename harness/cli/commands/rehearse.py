@@ -626,7 +626,7 @@ def run_once(
             f"note: this run never used the choice {summary.unused[0]}, so the schedule was recorded for a "
             "different run"
         )
-    summary = Controls().attribute_failure(summary)
+    summary = Controls().judge(summary)
     if skipped_commands:
         summary = _mark_truncated(summary, "; ".join(skipped_commands))
     ovs_bug = explain_ovs_bug(summary) if backend == "sim" else ""

@@ -13,7 +13,7 @@ from functools import cache
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
 from harness.gate.baselines.case_mapping import map_faults
-from harness.gate.exemptions import PlanExemptions
+from harness.gate.exemptions import GateJudge
 from harness.gate.stages import READING_SECONDS
 from harness.gate.subject import Subject
 from harness.procedures.mutations import make_step_keys
@@ -22,6 +22,7 @@ from harness.rehearsal import worker_pool
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
 from harness.util.signals import Halted, allow_interruption
 
 type Placements = list[tuple[PlannedFault, ...]]
@@ -85,7 +86,7 @@ class PlanBaseline(BaseRunner):
 
     def __init__(self, baseline: Subject) -> None:
         super().__init__(baseline)
-        self._find_exemption = PlanExemptions(baseline.verb)
+        self._judge = GateJudge()
         self._list_steps = cache(_list_step_keys)
 
     def _bind(self, case: Case) -> Case:
@@ -105,10 +106,11 @@ class PlanBaseline(BaseRunner):
 
     def _run(self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> Iterator[RunSummary]:
         for summary in worker_pool.run(cases, jobs, should_stop=should_stop):
+            judged = summary
             with suppress(Halted), allow_interruption():
-                if summary.has_failed and self._find_exemption("faults", summary):
-                    continue
-            yield summary
+                judged = self._judge("faults", summary)
+            if judged.verdict is not Verdict.LAID:
+                yield judged
 
 
 def is_script_case(case: Case) -> bool:

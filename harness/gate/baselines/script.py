@@ -1,7 +1,7 @@
 """Run a base that is a runbook or a program, and compare its commands with those of the procedure under test."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,14 +19,16 @@ from harness.gate.baselines.command_changes import compare_commands
 from harness.gate.baselines.runner import BaseRunner, Placements, is_script_case
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
+from harness.gate.script_change import create_script_controls
 from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab, require_changes, require_lab_dependencies
 from harness.gate.subject import KUBECTL_SECONDS, Subject, UnusableBaseline
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.worker_pool import campaign
+from harness.rehearsal.worker_pool import campaign, never
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.lint.rules import NOT_REACHED
+from harness.util.signals import Halted, allow_interruption
 
 type RunLookup = Callable[[Case], ScriptRun]
 """A function that returns the run of the script under test for a fault-free case."""
@@ -39,6 +41,7 @@ class ScriptBaseline(BaseRunner):
         super().__init__(baseline)
         self._script, self._find_run = script, find_run
         self._fault_free_runs: dict[Case, ScriptRun] = {}
+        self._controls = create_script_controls(lambda case: self._run_without_faults(case, never))
 
     def compare_changes(self, cases: Sequence[Case], path: Path, should_stop: Callable[[], bool]) -> StepChanges:
         """Compare the commands of the script ``path`` with the base's, on the first of ``cases`` that both run.
@@ -104,7 +107,14 @@ class ScriptBaseline(BaseRunner):
         for case, run in campaign(self._script.run, missing, jobs, should_stop, continue_after_error=False):
             if run is not None and not run.stopped:
                 self._remember(case, run)
-                yield run.summary(case)
+                yield self._judge_damage(run.summary(case))
+
+    def _judge_damage(self, summary: RunSummary) -> RunSummary:
+        """Fail a passed run whose damage is avoidable, so that a pull request can inherit that failure."""
+        if not summary.has_failed and summary.damage.is_lasting:
+            with suppress(Halted), allow_interruption():
+                return self._controls.judge(summary)
+        return summary
 
     def _run_without_faults(self, own: Case, should_stop: Callable[[], bool]) -> ScriptRun:
         run = self._fault_free_runs.get(own) or self._script.run(own, should_stop)

@@ -96,6 +96,14 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         ],
         "exemptRuns": result.exempt_runs,
         "exemptRunsWithoutQuorum": result.exempt_runs_without_quorum,
+        "addedRisks": [
+            {
+                "faults": [fault.fault_name for fault in run.case.planned_faults],
+                "damage": run.damage.id,
+                "replay": format_replay_command(result, run.case),
+            }
+            for run in result.worst_added_risks
+        ],
         "figures": _metrics_data(result.metrics),
         "exposure": serialize_exposures(result.exposures, lambda case: format_replay_command(result, case)),
         "against": {

@@ -9,6 +9,7 @@ from harness.emulator.sandbox.unsupported import UnsupportedCommand
 from harness.emulator.stubs import describe_stubs
 from harness.errors import ExitCode
 from harness.gate.gaps import advise_without_stub, describe_unsupported
+from harness.gate.script_change import create_script_controls
 from harness.gate.script_evaluation import (
     explain_script_failure,
 )
@@ -18,6 +19,7 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import VERDICTS_OF_FAULT
 from harness.rehearsal.worker_pool import never
 from harness.report.json_data import dump
 from harness.report.rehearsal.json_data import summary_data
@@ -43,8 +45,10 @@ def run_script_once(
     summary = add_impact_events(result.summary(case), result.judged.history, result.pod_stops)
     summary = replace(summary, skipped_command=result.describe_skipped_command(str(script.path)))
     summary = replace(summary, explanation=explain_script_failure(result))
+    if summary.damage.is_lasting:
+        summary = create_script_controls(lambda fault_free: script.run(fault_free, never)).judge(summary)
     code = ExitCode.INCONCLUSIVE if summary.is_inconclusive else ExitCode.OK
-    if summary.reasons:
+    if summary.reasons and summary.verdict not in VERDICTS_OF_FAULT:
         code = ExitCode.FAILED
     skipped, advice = dict.fromkeys(result.skipped_commands), _advise_on_skipped_commands(result)
     if form == "json":

@@ -72,6 +72,7 @@ def describe_tested(result: GateResult) -> Remark | None:
 def list_run_warnings(result: GateResult) -> list[Remark]:
     """Return the failed runs that do not fail the gate, and warnings about the tested cluster and releases."""
     warnings = list_uncopied_remarks(result.subject.base)
+    warnings += [Remark("warning", f"added risk: {run.reasons[0]}", "added risk") for run in result.worst_added_risks]
     if stopped := sum(failure.count for failure in result.unresumable_failures):
         problem = f"cannot resume after a member fails ({count_noun(stopped, 'run')})"
         warnings.append(Remark("warning", problem, "cannot resume"))

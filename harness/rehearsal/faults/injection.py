@@ -31,9 +31,8 @@ from harness.rehearsal.faults.catalogue import (
     FaultContext,
     NamedFault,
     OperatorFault,
-    add_departure,
     bridge_peer,
-    fault_context,
+    find_role,
     resolve_role,
 )
 from harness.rehearsal.faults.operator_log import OperatorLog
@@ -82,9 +81,6 @@ class InjectedFault:
         self.at = lab.now()
         self.changed = False
         self._lab = lab
-        fault = catalogue.get_fault(planned_fault.fault_name)
-        delay = max((after for after, kind in fault.faults if kind is FaultKind.NODE_DOWN), default=0.0)
-        self._harmless_until = lab.now() + delay
         self._latent: list[tuple[Fault, int]] = []
 
     def inject(self, fault: Fault) -> None:
@@ -94,16 +90,6 @@ class InjectedFault:
             self._lab.inject(fault)
         else:
             self.changed |= self._lab.inject(fault)
-
-    def update_context(self) -> None:
-        """Update the recorded number of running members, if this fault has not started to do damage yet.
-
-        A disk that drops writes does no damage until its node loses power. Fewer members may be running by then, so the
-        lowest number up to that time is recorded.
-        """
-        if self._lab.now() < self._harmless_until:
-            running = min(self.context.running_members, fault_context(self._lab.view(), "").running_members)
-            self.context = replace(self.context, running_members=running)
 
     @property
     def has_no_effect(self) -> bool:
@@ -170,7 +156,6 @@ class FaultInjector(ExecutorWrapper):
         self._command: RunCommand | None = None
         """The current step, if it is a command that has not finished."""
         self._has_faulty_command = False
-        self._last_step_done = False
         self._changed = False
         self._has_step_acted = False
         self._dead = False
@@ -216,11 +201,9 @@ class FaultInjector(ExecutorWrapper):
         self._timeline.log_progress(progress)
         if self._log is not None:
             self._log.record(progress.kind, progress.text, is_local_to_step=True)
-        for injected in self._injected:
-            injected.update_context()
         self._command = progress.step if isinstance(progress.step, RunCommand) and progress.kind == "started" else None
         if progress.kind == "started":
-            self._step, self._changed, self._last_step_done = progress.number, False, False
+            self._step, self._changed = progress.number, False
             self._has_step_acted = False
             self.monitor.start_step(progress.step)
             self._view_before_previous_step, self._view_before_step = self._view_before_step, self._lab.view()
@@ -235,7 +218,6 @@ class FaultInjector(ExecutorWrapper):
                 self._log.record(progress.kind, progress.number)
             if progress.kind == "done":
                 self.monitor.check_completion(self._lab.view())
-            self._last_step_done = progress.number == progress.total
             self._inject_due_faults(Position.AFTER)
 
     def switch_case(self, case: Case) -> None:
@@ -486,10 +468,8 @@ class FaultInjector(ExecutorWrapper):
             self._timeline.log_event(self._lab.now(), f"{fault.name} waits until a node has the role {planned.node}")
             self._awaiting_role.append(planned)
             return
-        view = self._lab.view()
-        context = fault_context(view, node, is_after_last_step=self._last_step_done)
-        context = add_departure(context, view, node, departing=self._context.leaves, outages=self._context.outages)
-        injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
+        context = FaultContext(node, find_role(self._lab.view(), node), self._watch.tolerance())
+        injected = InjectedFault(self._lab, planned, context)
         self._injected.append(injected)
         if self._log is not None:
             self._log.has_fault = True

@@ -42,6 +42,8 @@ class InjectionPoint:
     running_members: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     state: Hashable = field(default=None, compare=False, repr=False)
     is_before_command: bool = field(default=False, compare=False, repr=False)
+    delay: float = field(default=0.0, compare=False, repr=False)
+    """For :attr:`Position.DURING`, the seconds from ``at`` to the step's first change."""
 
 
 def _create_point(step: int, title: str, position: Position, view: ClusterView, plan: Plan) -> InjectionPoint:
@@ -88,7 +90,8 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
                 point = _create_point(progress.number, title, Position.BEFORE, lab.view(), plan)
                 points.append(replace(point, is_before_command=isinstance(progress.step, RunCommand)))
             elif not progress.step.read_only:
-                points.append(replace(points[-1], position=Position.DURING))
+                delay = (log.first_change_at or points[-1].at) - points[-1].at
+                points.append(replace(points[-1], position=Position.DURING, delay=delay))
             if progress.kind == "done" and progress.number == progress.total:
                 points.append(_create_point(progress.number, title, Position.AFTER, lab.view(), plan))
 

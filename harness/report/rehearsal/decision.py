@@ -1,13 +1,14 @@
 """Derive the answers that a change board needs from a rehearsal. The terminal and the HTML report both show them."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import CONTROLLER, Backup, FoundCluster, RestoreBackup, SetEnv
 from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.damage import DamageLevel
 from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import FIRST_ROUND, PASSED
 from harness.rehearsal.rollback import is_rollback_in_file
@@ -42,7 +43,7 @@ class Decision:
     Attributes:
         verdict: The first words of the verdict line, which scripts match.
         summary: The number of runs and their results.
-        finding: A statement that the procedure caused no harm, or "" if the runs do not show that.
+        finding: The worst that a passed rehearsal has found, and whether the procedure itself is harmless, or "".
         cause: The cause of the worst failure, or "".
         answers: The duration, the manual steps, the impact on pods, the rollback, the scope and the limits of the test,
             and the warnings. Each is a (label, text) pair.
@@ -72,7 +73,7 @@ def build_decision(rehearsal: Rehearsal, baseline: Baseline) -> Decision:
     return Decision(
         verdict=_name_verdict(rehearsal),
         summary=describe_runs(rehearsal),
-        finding=_describe_finding(rehearsal, has_risks=bool(risks)),
+        finding=_describe_finding(rehearsal, risks),
         recommendation=_recommend(rehearsal),
         cause="" if failure is None else _name_databases(describe_cause(failure.shortest_run)),
         changes=list_changes(baseline.plan, baseline.view),
@@ -90,18 +91,22 @@ def _name_databases(text: str) -> str:
     return _DATABASE_AS_SUBJECT.sub(lambda match: _DATABASE_NAMES[match[0]], text)
 
 
-def _describe_finding(rehearsal: Rehearsal, *, has_risks: bool) -> str:
+def _describe_finding(rehearsal: Rehearsal, risks: Sequence[Risk]) -> str:
     tally, restarts = rehearsal.tally, rehearsal.switch_restarts
     if tally.failed_runs or rehearsal.again.differing or not tally.effective_runs:
         return ""
+    sentences = []
+    if any(result.damage is DamageLevel.LOST_ROWS for result in tally.damage.added.values()):
+        sentences.append("The change can lose rows if a fault occurs at the wrong time.")
+    elif any(result.damage is DamageLevel.LOST_ROWS for result in tally.damage.other.values()):
+        sentences.append("A fault can lose rows, with or without the change.")
+    elif any(risk.is_added for risk in risks):
+        sentences.append("The change makes some faults more harmful.")
     # These runs pass although the procedure itself disrupts pods.
     has_stall = rehearsal.case.request.accept_stall or rehearsal.fault_free_stall > MAX_STALL_SECONDS
-    if has_stall or (restarts is not None and restarts.without_handover):
-        return ""
-    finding = "The procedure itself caused no harm in these tests."
-    if has_risks:
-        finding += " The risks come from the faults that the tests injected, such as a node failure."
-    return finding
+    if not has_stall and not (restarts is not None and restarts.without_handover):
+        sentences.append("Without a fault, the procedure caused no harm.")
+    return " ".join(sentences)
 
 
 def _recommend(rehearsal: Rehearsal) -> str:

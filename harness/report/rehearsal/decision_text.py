@@ -35,7 +35,7 @@ def decision_lines(decision: Decision) -> Iterator[str]:
         yield from _format_answer(label, text)
     yield ""
     for risk in decision.risks:
-        yield from _format_answer("risk", risk.condition)
+        yield from _format_answer("added risk" if risk.is_added else "risk", risk.condition)
         yield from wrap_text(f"{risk.cost} {risk.outlook}", f"{_INDENT}-> ")
     if decision.risks:
         yield ""

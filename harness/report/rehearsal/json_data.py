@@ -5,6 +5,7 @@ from typing import Any
 
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
+from harness.rehearsal.fault_damage import FaultDamage, measure_window
 from harness.rehearsal.lab_setup import count_omitted_workers
 from harness.rehearsal.receipt import determinism_data, worst_metrics_data
 from harness.rehearsal.replay import compute_run_id
@@ -66,10 +67,25 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
             {"id": _find_id(rehearsal, failure), **_failure_data(failure, rehearsal.options)}
             for failure in tally.failures
         ],
+        "addedRisks": [
+            _added_risk_data(rehearsal, risk)
+            for risk in sorted(tally.damage.added.values(), key=lambda risk: risk.rank, reverse=True)
+        ],
         "laidToTheFault": [
             {**_failure_data(attributed, rehearsal.options), "excuse": attributed.attribution_reason}
             for attributed in tally.attributed_failures
         ],
+    }
+
+
+def _added_risk_data(rehearsal: Rehearsal, risk: FaultDamage) -> dict[str, Any]:
+    return {
+        "faults": [fault.fault_name for fault in risk.case.planned_faults],
+        "damage": risk.damage.id,
+        "needsRepair": risk.needs_repair,
+        "runs": risk.runs,
+        "windowSeconds": None if rehearsal.pairs else round(measure_window(risk.points, rehearsal.point_times), 1),
+        "replay": replay_command(risk.case, rehearsal.options),
     }
 
 
@@ -97,6 +113,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "longestStallSeconds": dict(zip(("nb", "sb"), summary.stalls, strict=True)),
         "secondsToleratingNothing": summary.at_zero,
         "secondsWithoutMajority": summary.without,
+        "damage": summary.damage.id,
         "endsWithoutQuorum": summary.ends_without_quorum,
         "stallsUntilRepair": summary.stalls_until_repair,
         "newPodWaitSeconds": summary.new_pod_wait,

@@ -74,6 +74,7 @@ _VERY_LONG_STALL = GridCell("very-long-stall", "90", f"done, stall of {_VERY_LON
 _OTHER_OUTCOMES = {
     Verdict.UNSAFE: GridCell("unsafe", "✕", "failed: unsafe"),
     Verdict.STUCK: GridCell("stuck", "S", "failed: stuck"),
+    Verdict.RISK: GridCell("added-risk", "!", "added risk: needs a repair only because of the change"),
     Verdict.LAID: GridCell("exempt", "E", "exempt: the fault alone breaks the cluster"),
     Verdict.REFUSED: GridCell("refused", "R", "refused: stopped safely"),
     Verdict.VOID: GridCell("no-effect", "–", "the fault had no effect"),
@@ -85,6 +86,7 @@ _OUTCOME_MEANINGS = {
     Verdict.DONE: "The change finished, and the cluster is healthy.",
     Verdict.REFUSED: "The procedure stopped safely and gave a reason. The change did not finish.",
     Verdict.VOID: "The fault changed nothing, so the run provides no evidence.",
+    Verdict.RISK: "The fault did more damage than without the change, and the procedure cannot avoid that.",
     Verdict.LAID: "The fault broke the cluster, as it does without the procedure. The run neither passed nor failed.",
     Verdict.STUCK: "The run failed, because it left an unhealthy cluster or unfinished work, or stalled too long.",
     Verdict.UNSAFE: "The run failed, because it violated a safety property, for example by losing data or quorum.",
@@ -224,7 +226,7 @@ def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
         note += " They do not count the exempt runs below."
     if rehearsal.backend != "sim":
         note += " The times without a fault and without a change in progress are simulated."
-    headings = ("case", "longest wait", "same fault on an idle cluster (worst member)", "fault", "injected at")
+    headings = ("case", "longest wait", "same fault without the change", "fault", "injected at")
     table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), note=note)
     commands = tuple(
         (f"Replay command for {name_faults(row.stall)}", stall_replay_command(rehearsal, row.stall.case))

@@ -8,33 +8,33 @@ from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.invariants import rate_damage
 from harness.invariants.base import Damage
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.case import PlannedFault
+from harness.rehearsal.case import PlannedFault, Position
+from harness.rehearsal.damage import DamageLevel
+from harness.rehearsal.fault_damage import FaultDamage, measure_window
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import ExemptDamage, Stall
 from harness.rehearsal.verdict import Verdict
-from harness.report.rehearsal.stalls import format_stall
 from harness.report.rehearsal.text import find_worst_failure
 from harness.util.durations import format_seconds
 from harness.util.phrases import count_noun
 
 MIN_ADDED_STALL_SECONDS = 3.0
 """The seconds that a fault must add to the stall of the run without faults to be listed as a risk."""
-_FREEZE = "A change freeze prevents it."
-_FAILURE_COSTS = {
-    Damage.DATA: "Possible data loss.",
-    Damage.QUORUM: "Quorum loss.",
-    Damage.RISK: "The procedure breaks a safety rule.",
+_LASTING_COSTS = {
+    DamageLevel.LOST_ROWS: "Rows can be lost.",
+    DamageLevel.LASTING_QUORUM_LOSS: "Quorum loss until repair.",
+    DamageLevel.LASTING_STALL: "New pods wait until you act.",
 }
 
 
 class Risk(NamedTuple):
-    """What must happen, what it costs, and whether it heals by itself or also exists without the change."""
+    """What must happen, what it costs, and what follows. ``is_added`` means that the change makes the damage worse."""
 
     condition: str
     cost: str
     outlook: str
+    is_added: bool = False
 
 
 _UNEVALUATED = Risk(
@@ -43,15 +43,21 @@ _UNEVALUATED = Risk(
 
 
 def list_risks(rehearsal: Rehearsal) -> tuple[Risk, ...]:
-    """Return the worst failure, then the damage in exempt runs, and then the outages that do no lasting damage."""
-    risks = []
+    """Return the worst failure, then the added risks, and then the others. Each fault type appears once."""
+    tally, risks = rehearsal.tally, []
+    results = tally.damage.list_worst()
     if (failure := find_worst_failure(rehearsal)) is not None:
         risks.append(_describe_failure(failure.shortest_run))
         if not failure.shortest_run.case.planned_faults:
             # The other runs share this failure, so they do not show what their faults cost.
             return *risks, _UNEVALUATED
-    risks += [*_list_exempt_risks(rehearsal), *_list_exposure_risks(rehearsal), *_list_outage_risks(rehearsal)]
-    tally = rehearsal.tally
+        results = {
+            name: result
+            for name, result in results.items()
+            if name not in failure.fault_counts or result.damage > failure.shortest_run.damage
+        }
+    others = [*_list_damage_risks(rehearsal, results), *_list_exposure_risks(rehearsal)]
+    risks += sorted(others, key=lambda risk: not risk.is_added)
     # If the run without faults skips the handover, that is not a risk but a certain impact on pods.
     if tally.skipped_handovers.faults:
         condition = _describe_faults(tally.skipped_handovers.faults)
@@ -63,8 +69,11 @@ def list_risks(rehearsal: Rehearsal) -> tuple[Risk, ...]:
 
 
 def _describe_failure(run: RunSummary) -> Risk:
-    if run.verdict is Verdict.UNSAFE:
-        cost = _FAILURE_COSTS[rate_damage(run.problems[0])]
+    if run.damage.is_lasting:
+        cost = _LASTING_COSTS[run.damage]
+    elif run.verdict is Verdict.UNSAFE:
+        has_lost_quorum = rate_damage(run.problems[0]) is Damage.QUORUM
+        cost = "Quorum loss." if has_lost_quorum else "The procedure breaks a safety rule."
     elif run.outcome == STALL_OUTCOME:
         cost = f"New pods wait {format_seconds(max(run.stalls))}."
     else:
@@ -74,20 +83,58 @@ def _describe_failure(run: RunSummary) -> Risk:
     return Risk(_describe_faults(run.case.planned_faults), cost, f"This fails the rehearsal. {fix}")
 
 
-def _list_exempt_risks(rehearsal: Rehearsal) -> Iterator[Risk]:
-    """Yield the damage of the exempt runs, worst first. Each fault counts only for the worst damage that it did."""
-    outlook = "Also possible without the change."
-    if rehearsal.case.request.verb == PlanVerb.RECOVER:
-        outlook = "No recovery can prevent it."
-    listed: set[str] = set()
-    for damage in ExemptDamage:
-        names = sorted(rehearsal.tally.exempt_damage.get(damage, set()) - listed)
-        listed.update(names)
-        cost = f"{damage.value.capitalize()}."
-        if accidents := [name for name in names if not _is_interference(name)]:
-            yield Risk(_describe_alternatives(accidents), cost, f"Needs a repair. {outlook}")
-        if interferences := [name for name in names if _is_interference(name)]:
-            yield Risk(_describe_alternatives(interferences), cost, f"Needs a repair. {_FREEZE}")
+def _list_damage_risks(rehearsal: Rehearsal, results: dict[str, FaultDamage]) -> Iterator[Risk]:
+    """Yield the risks, worst first. Similar results share a line, unless they are added and lasting."""
+    groups: dict[tuple[object, ...], list[FaultDamage]] = {}
+    for name, result in sorted(results.items(), key=lambda item: item[1].rank, reverse=True):
+        if not result.needs_repair and result.stall <= rehearsal.fault_free_stall + MIN_ADDED_STALL_SECONDS:
+            continue
+        has_own_line = result.is_added and result.damage.is_lasting and not rehearsal.pairs
+        key = result.severity, result.is_added, _has_interference(result), name if has_own_line else ""
+        groups.setdefault(key, []).append(result)
+    for worst, *similar in groups.values():
+        condition = _describe_faults(worst.case.planned_faults, alternatives=len(similar))
+        outlook = " ".join(_list_consequences(rehearsal, worst))
+        yield Risk(condition, _describe_cost(worst), outlook, is_added=worst.is_added)
+
+
+def _describe_cost(result: FaultDamage) -> str:
+    if result.damage.is_lasting:
+        return _LASTING_COSTS[result.damage]
+    if result.needs_repair:
+        return "An unhealthy cluster."
+    wait = f"New pods wait {format_seconds(result.stall)}."
+    if result.seconds_without_quorum and result.case.request.verb != PlanVerb.RECOVER:
+        return f"Quorum loss for {format_seconds(result.seconds_without_quorum)}. {wait}"
+    return wait
+
+
+def _list_consequences(rehearsal: Rehearsal, result: FaultDamage) -> Iterator[str]:
+    if result.is_added and result.needs_repair and not rehearsal.pairs:
+        yield _describe_window(rehearsal, result)
+    if result.needs_rerun:
+        yield "Ends when you rerun the command."
+    else:
+        yield "Needs a repair." if result.needs_repair else "Heals by itself."
+    name = ", ".join(fault.fault_name for fault in result.case.planned_faults)
+    other = rehearsal.tally.damage.other.get(name)
+    if _has_interference(result):
+        yield "A change freeze prevents it."
+    elif not result.is_added and result.needs_repair:
+        yield "Also possible without the change."
+    elif other is not None and other.damage is DamageLevel.LOST_ROWS:
+        yield "On another node, this fault can lose rows even without the change."
+    elif result.control is not None and not result.needs_repair:
+        yield f"Without the change: {format_seconds(result.control.stall)}."
+
+
+def _describe_window(rehearsal: Rehearsal, result: FaultDamage) -> str:
+    seconds = measure_window(result.points, rehearsal.point_times)
+    bound = "about" if rehearsal.tally.runs == rehearsal.total else "at least"
+    length = f"{bound} {format_seconds(seconds)}" if seconds >= 1 else "a moment"
+    if any(position is Position.AFTER for _, position in result.points):
+        return f"Possible during {length} of the change, and afterwards."
+    return f"Possible during {length} of the change."
 
 
 def _list_exposure_risks(rehearsal: Rehearsal) -> Iterator[Risk]:
@@ -96,58 +143,26 @@ def _list_exposure_risks(rehearsal: Rehearsal) -> Iterator[Risk]:
         return
     if exposure.is_permanent:
         condition = "A member fails after the change, which leaves no fault tolerance."
+    elif exposure.pod_restarts:
+        # A real pod takes longer to restart than a simulated one, so the lab's seconds would understate the risk.
+        condition = f"A member fails while another one restarts ({count_noun(exposure.pod_restarts, 'pod restart')})."
     else:
         condition = f"A member fails while there is no fault tolerance ({format_seconds(exposure.seconds)} in the lab)."
     yield Risk(condition, "Quorum loss: new pods wait.", "Heals when that member returns.")
 
 
-def _list_outage_risks(rehearsal: Rehearsal) -> Iterator[Risk]:
-    """Yield the longest quorum loss and the longest write stalls of the runs that are not exempt."""
-    tally = rehearsal.tally
-    loss, accident = tally.worst_quorum_loss, tally.worst_stalls.with_fault
-    stalls = [
-        stall
-        for stall in (accident, tally.worst_stalls.with_other_actor)
-        if stall is not None
-        and (stall.needs_repair or stall.seconds > rehearsal.fault_free_stall + MIN_ADDED_STALL_SECONDS)
-    ]
-    if loss is not None and all(stall.case != loss.case for stall in stalls):
-        cost = "Quorum loss until repair." if loss.needs_repair else f"Quorum loss for {format_seconds(loss.seconds)}."
-        yield Risk(_describe_faults(loss.case.planned_faults), cost, _describe_outlook(loss))
-    for stall in stalls:
-        cost, outlook = f"New pods wait {format_stall(stall)}.", _describe_outlook(stall)
-        if loss is not None and loss.case == stall.case:
-            cost = f"Quorum loss. {cost}"
-        if stall is accident and rehearsal.idle_stall is not None:
-            outlook += f" Without the change: {format_stall(rehearsal.idle_stall)}."
-        yield Risk(_describe_faults(stall.case.planned_faults), cost, outlook)
+def _has_interference(result: FaultDamage) -> bool:
+    faults = (catalogue.get_fault(fault.fault_name) for fault in result.case.planned_faults)
+    return any(fault.interference is not Interference.NONE for fault in faults)
 
 
-def _describe_outlook(stall: Stall) -> str:
-    if stall.needs_repair:
-        outlook = "Needs a repair."
-    elif stall.needs_rerun:
-        outlook = "Ends when you rerun the command."
-    else:
-        outlook = "Heals by itself."
-    if any(_is_interference(fault.fault_name) for fault in stall.case.planned_faults):
-        return f"{outlook} {_FREEZE}"
-    return outlook
-
-
-def _is_interference(name: str) -> bool:
-    return catalogue.get_fault(name).interference is not Interference.NONE
-
-
-def _describe_faults(faults: Iterable[PlannedFault]) -> str:
-    """Describe the faults of one run in a sentence."""
+def _describe_faults(faults: Iterable[PlannedFault], *, alternatives: int = 0) -> str:
+    """Describe the faults of one run in a sentence. ``alternatives`` counts the other faults with a similar result."""
     text = ", and ".join(_describe_fault(fault.fault_name) for fault in faults)
-    return _to_sentence(text or "you make the change (no fault is needed)")
-
-
-def _describe_alternatives(names: list[str]) -> str:
-    others = f" (or {count_noun(len(names) - 1, 'other fault')})" if names[1:] else ""
-    return _to_sentence(_describe_fault(names[0]) + others)
+    text = text or "you make the change (no fault is needed)"
+    if alternatives:
+        text += f" (or {count_noun(alternatives, 'other fault')})"
+    return f"{text[0].upper()}{text[1:]}."
 
 
 def _describe_fault(name: str) -> str:
@@ -162,7 +177,3 @@ def _describe_fault(name: str) -> str:
     if "the node" in fault.description:
         return fault.description.replace("the node", node, count=1)
     return f"on {node}, {fault.description}"
-
-
-def _to_sentence(text: str) -> str:
-    return f"{text[0].upper()}{text[1:]}."

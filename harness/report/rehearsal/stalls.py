@@ -40,7 +40,7 @@ def list_stall_rows(rehearsal: Rehearsal) -> list[StallRow]:
     rows = [StallRow("without a fault", Stall(rehearsal.fault_free_stall, rehearsal.case))]
     if worst.with_fault is not None:
         condition = f"with the worst {'pair of accidental faults' if rehearsal.pairs else 'accidental fault'} tried"
-        rows.append(StallRow(condition, worst.with_fault, rehearsal.idle_stall))
+        rows.append(StallRow(condition, worst.with_fault, worst.with_fault.idle))
     if worst.with_other_actor is not None:
         rows.append(StallRow("if another operator or tool interferes, which you can prevent", worst.with_other_actor))
     return rows
@@ -75,7 +75,7 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
     else:
         yield "  the longest in the lab:"
     for row in rows:
-        suffix = f" (idle cluster, worst member: {format_stall(row.idle)})" if row.idle is not None else ""
+        suffix = f" (without the change: {format_stall(row.idle)})" if row.idle is not None else ""
         yield f"  {format_stall(row.stall):>{width}}  {row.condition}{suffix}"
         for planned_fault in row.stall.case.planned_faults:
             description = catalogue.get_fault(planned_fault.fault_name).description
@@ -89,7 +89,7 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
 
 def stall_data(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> dict[str, Any]:
     """Return the worst stalls as JSON data. A kind of fault that no run measured is None."""
-    worst, idle = rehearsal.tally.worst_stalls, rehearsal.idle_stall
+    worst = rehearsal.tally.worst_stalls
 
     def serialize(stall: Stall, idle: Stall | None = None) -> dict[str, Any]:
         return {
@@ -102,6 +102,7 @@ def stall_data(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> dict[str,
 
     with_fault = None
     if worst.with_fault is not None:
+        idle = worst.with_fault.idle
         with_fault = serialize(worst.with_fault, idle) | {"idleCluster": idle and _serialize_length(idle)}
     return {
         "withoutFault": {"seconds": round(rehearsal.fault_free_stall, 1), "replay": replay(rehearsal.case)},

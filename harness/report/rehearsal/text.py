@@ -22,7 +22,7 @@ from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE
 from harness.rehearsal.replay import FinishedRun, format_replay
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
-from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.verdict import VERDICTS_OF_FAULT, Verdict
 from harness.report.layout import WIDTH, align_columns
 from harness.report.rehearsal.exposure import exposure_lines
 from harness.report.rehearsal.stalls import (
@@ -474,8 +474,8 @@ def event_log_lines(summary: RunSummary) -> Iterator[str]:
     """Yield the run's timestamped event log, and then its outcome."""
     yield from map(format_event, condense_events(summary.story))
     outcome = summary.outcome + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
-    if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
-        outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
+    if summary.verdict in VERDICTS_OF_FAULT and len(summary.reasons) > 1:
+        outcome += f" ({clean(summary.reasons[1])})"  # The first reason explains the verdict.
     if summary.is_inconclusive:
         outcome = f"{INCONCLUSIVE_OUTCOME}: the lab cannot run {clean(summary.skipped_command)}"
     yield f"{'':9}  outcome: {outcome}"

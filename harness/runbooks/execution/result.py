@@ -126,8 +126,7 @@ class ScriptRun:
     """A Helm upgrade whose effect is not simulated, but is known to cost quorum. Its ``what`` describes the harm."""
     helm_assumptions: tuple[Assumption, ...] = ()
     """The assumptions under which the lab simulated the script's Helm upgrades."""
-    has_changed_members: bool = False
-    """Whether NODE_IPS lists other addresses at the end than at the start."""
+    final_node_ips: tuple[str, ...] = ()
     commands: tuple[ExecutedCommand, ...] = field(default=(), repr=False, compare=False)
     """All cluster commands and sleeps in order, including repetitions. Empty if a fault was injected."""
     unmatched_hosts: tuple[str, ...] = ()
@@ -140,6 +139,10 @@ class ScriptRun:
     """Whether the script was terminated after a chosen change, so that it had no chance to clean up."""
     repaired_at: float | None = None
     """The time at which the lab undid a permanent fault, for example by powering on a lost node."""
+
+    @property
+    def has_changed_members(self) -> bool:
+        return set(self.first.node_ips) != set(self.final_node_ips)
 
     @property
     def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:

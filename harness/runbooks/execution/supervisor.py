@@ -306,7 +306,7 @@ class RunSupervisor:
             known_issues=find_known_issues(practice.observer),
             helm_assumptions=helm_assumptions,
             harmful_upgrade=next(iter(harmful), None),
-            has_changed_members=set(first.node_ips) != set(self._cluster.view().node_ips),
+            final_node_ips=self._cluster.view().node_ips,
             output_before_damage=self._output_before_damage
             if not planned_faults and self._has_safety_violation()
             else None,

@@ -20,7 +20,6 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.steps.leadership import find_leader_hosts
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.control_run import idle_cluster_case
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search.single_faults import (
@@ -30,6 +29,7 @@ from harness.rehearsal.search.single_faults import (
     single_faults,
 )
 from harness.runner.recorder import RunRecorder
+from tests.support.idle_cases import idle_cluster_case
 
 MARGIN = 30.0
 """The seconds by which a change may extend the stall that the same fault causes in an idle cluster."""
