@@ -33,6 +33,7 @@ from harness.procedures.steps.rollout_control import pause_rollout
 from harness.procedures.steps.transfer import is_between_kicks
 from harness.procedures.steps.waits import POLL_INTERVAL, receive_wait_reasons, sleep_for, waiting_for
 from harness.procedures.steps.warnings import receive_warnings
+from harness.runner.bootstrap_snapshots import SnapshotCompactor
 from harness.runner.election_timers import TimerOverride
 from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
 from harness.runner.journal import Journal
@@ -193,6 +194,7 @@ class Runner:
             executor,
             self._on_poll,
             enabled=protected,
+            avoids_bootstrap=plan.verb in MEMBERSHIP_VERBS,
             on_wait=self._on_action_wait,
             on_view=self._observe,
         )
@@ -223,6 +225,7 @@ class Runner:
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
+        self._compactor = SnapshotCompactor(self._executor)
         self._rebuild_guard = RebuildGuard(self._executor)
         self._warnings: set[tuple[int, str]] = set()
         self._checks_ports = protected and plan.verb in MEMBERSHIP_VERBS
@@ -487,6 +490,8 @@ class Runner:
                 self._run_guard(self._rollout_guard.check, view)
             if self._is_guarded_change and not step.read_only:
                 view = self._timers.raise_if_needed(view)
+                if self._plan.verb in MEMBERSHIP_VERBS:
+                    view = self._compactor.compact_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))
         except _StoppedBeforeChange as stop:
             raise stop.error from None

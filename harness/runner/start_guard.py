@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, cast
 
-from harness.cluster import DATABASES, ClusterView, Database, nb_leader
+from harness.cluster import DATABASES, ClusterView, Database, bootstrap_risk, nb_leader
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
 from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Executor, LabExecutor
@@ -42,7 +42,8 @@ class StartGuard(ExecutorWrapper):
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
     never transfers leadership. If a step's action has to wait, ``on_wait`` is called after each failed poll.
-    ``on_view`` receives every view.
+    ``on_view`` receives every view. With ``avoids_bootstrap``, both leaders also leave a pod that could bootstrap
+    a second cluster.
     """
 
     def __init__(
@@ -51,6 +52,7 @@ class StartGuard(ExecutorWrapper):
         on_poll: Callable[[ClusterView], None],
         *,
         enabled: bool,
+        avoids_bootstrap: bool = False,
         on_wait: Callable[[], None] = lambda: None,
         on_view: Callable[[ClusterView], None] = lambda _view: None,
     ) -> None:
@@ -61,6 +63,7 @@ class StartGuard(ExecutorWrapper):
         self._on_wait = on_wait
         self._on_view = on_view
         self._enabled = enabled
+        self._avoids_bootstrap = avoids_bootstrap
         self._latest: ClusterView | None = None
         self._kicked: set[Database] = set()
         self._optional_transfers: Counter[Database] = Counter()
@@ -120,7 +123,7 @@ class StartGuard(ExecutorWrapper):
         A timeout is not an error, because the guard tries again while the step waits.
         """
         for database in list(self._optional_transfers):
-            if database not in nb_leader.unlisted_leaders(view):
+            if database not in self._find_misplaced(view):
                 del self._optional_transfers[database]
         if not (databases := self._databases_to_transfer(view)):
             return view
@@ -140,11 +143,18 @@ class StartGuard(ExecutorWrapper):
         view, self._latest = self._latest, None
         return view
 
+    def _find_misplaced(self, view: ClusterView) -> list[Database]:
+        """Return the databases whose leader should move."""
+        databases = list(nb_leader.unlisted_leaders(view))
+        if self._avoids_bootstrap and not nb_leader.is_server_about_to_stop(view):
+            databases += bootstrap_risk.find_exposed_leaders(view)
+        return databases
+
     def _databases_to_transfer(self, view: ClusterView) -> dict[Database, bool]:
         """Return the databases whose leadership has to move now, each with whether the transfer is optional."""
         if not self._enabled:
             return {}
-        unlisted = {} if self._is_step_acting else nb_leader.unlisted_leaders(view)
+        unlisted = [] if self._is_step_acting else self._find_misplaced(view)
         databases = {db: True for db in unlisted if self._optional_transfers[db] < _MAX_OPTIONAL_TRANSFERS}
         if (self._is_step_acting or Database.NB in unlisted) and nb_leader.unlisted_leader(view) is not None:
             databases[Database.NB] = False

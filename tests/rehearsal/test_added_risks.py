@@ -9,6 +9,7 @@ from ci.pinned import V1_15_39, V1_16_2, V1_17_6
 from harness.cluster import CENTRAL, Database
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
@@ -100,13 +101,20 @@ def test_removal_to_two_members_passes_with_its_cost(fault, damage):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("versions", "leader", "damage"), [(V1_15_39, FIRST, DamageLevel.LOST_ROWS), (V1_16_2, SECOND, DamageLevel.NONE)]
+    ("versions", "step", "node", "damage"),
+    [
+        (V1_15_39, "1", SECOND, None),
+        (V1_15_39, "1", FIRST, DamageLevel.LOST_ROWS),
+        (V1_16_2, "confirm addresses", SECOND, DamageLevel.NONE),
+    ],
+    ids=["heals", "second cluster", "stale member"],
 )
-def test_wipe_before_first_step_is_exempt(versions, leader, damage):
+def test_wipe_is_exempt_if_it_does_same_damage_without_change(versions, step, node, damage):
     """The leader checker of v1.16.2 leaves the stale member in the cluster."""
-    case = replace(REMOVE, spec=replace(SPEC, versions=versions, leaders=(leader, leader)))
-    run = rehearse(case, f"1:before:wipe@{FIRST}")
-    assert (run.verdict, run.damage) == (Verdict.LAID, damage)
+    case = Case(PlanRequest("guarded", "add", SPARE), ClusterSpec(spares=1, versions=versions))
+    run = rehearse(case, f"{step}:{'before' if step == '1' else 'after'}:wipe@{node}")
+    assert (run.verdict is Verdict.LAID, run.has_failed) == (damage is not None, False)
+    assert damage is None or run.damage >= damage
 
 
 @pytest.mark.slow
@@ -123,7 +131,9 @@ def test_script_that_removes_before_it_adds_fails_after_node_loss(tmp_path):
     script.write_text(
         f"#!/bin/bash\nset -e\novnswap apply remove {SECOND} {options}\novnswap apply add {SPARE} {options}\n"
     )
-    at = f"25:before:node-loss@{THIRD}"
+    changes = Script(script).run(Case(SCRIPT_REQUEST, ClusterSpec(spares=1, versions=V1_17_6))).changes
+    addition = next(change.number for change in changes if change.line == 4)
+    at = f"{addition}:before:node-loss@{THIRD}"
     result = ovnswap("rehearse", str(script), "--as-is", "--kube-ovn", "v1.17.6", "--at", at, "-o", "json")
     assert (result.exit_code, json.loads(result.stdout)["damage"]) == (ExitCode.FAILED, "lasting-quorum-loss")
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import ClassVar, override
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, bootstrap_risk, health, nb_leader, northd
 from harness.cluster.addresses import host_of
 from harness.cluster.failed_queries import describe_missing_leader
 from harness.cluster.problems import HealthProblem
@@ -74,6 +74,9 @@ chooses the same one, so the attempts must end.
 
 _MAX_OPTIONAL_TRANSFERS = 4
 """The number of transfers after which a leader may stay on a member that is only likely to cause a stall."""
+
+_MAX_BOOTSTRAP_TRANSFERS = 12
+"""The number of transfers after which a leader may stay on a pod that could bootstrap a second cluster."""
 
 _NORTHD_RECONNECT_TIME = 3.5
 """The seconds between two transfers of a database. An ovn-northd that has not reconnected doubles its back-off."""
@@ -145,6 +148,7 @@ def transfer_leadership_away(
 
     * The next pod can start (see :func:`harness.cluster.nb_leader.prevents_start`).
     * The two hosts in ``isolated_hosts`` do not lead one database each (see :func:`are_leaders_split`).
+    * No leader could bootstrap a second cluster (see :mod:`harness.cluster.bootstrap_risk`).
     * No leader is on ``tied_nodes``, whose pods Kubernetes may delete instead. This gets only a few attempts.
 
     All transfers happen while the member still runs, because the cluster may not tolerate a failure afterwards.
@@ -165,11 +169,16 @@ def transfer_leadership_away(
         avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if attempt < _MAX_OPTIONAL_TRANSFERS else set()
         if are_leaders_split(leaders.values(), isolated_hosts):
             avoided.add(next(alternating))
-        if (database := _select_transfer(view, stopping, avoided)) is None:
+        exposed = (
+            bootstrap_risk.find_exposed_leaders(view, stopping | avoided) if attempt < _MAX_BOOTSTRAP_TRANSFERS else []
+        )
+        # An exposed leader moves first, so that it does not stay exposed during the transfers of the other database.
+        database = next(iter(exposed), None) or _select_transfer(view, stopping, avoided)
+        if database is None:
             if _move_northd_lock(executor, node, tied_nodes) or nb_leader.unlisted_leader(view, stopping) is None:
                 return
             database = Database.NB  # The lock cannot follow the leader, so the leader has to move instead.
-        if (delay := min(next_transfer_at[database], deadline) - executor.now()) > 0:
+        if not exposed and (delay := min(next_transfer_at[database], deadline) - executor.now()) > 0:
             sleep_for(executor, delay, "ovn-northd to reconnect before the next leadership transfer")
         if (started := executor.now()) >= deadline:
             break

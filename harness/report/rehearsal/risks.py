@@ -24,7 +24,7 @@ MIN_ADDED_STALL_SECONDS = 3.0
 _LASTING_COSTS = {
     DamageLevel.LOST_ROWS: "Rows can be lost.",
     DamageLevel.LASTING_QUORUM_LOSS: "Quorum loss until repair.",
-    DamageLevel.LASTING_STALL: "New pods wait until you act.",
+    DamageLevel.LASTING_STALL: "New pods wait until repair.",
 }
 
 
@@ -99,6 +99,8 @@ def _list_damage_risks(rehearsal: Rehearsal, results: dict[str, FaultDamage]) ->
 
 
 def _describe_cost(result: FaultDamage) -> str:
+    if result.needs_rerun:
+        return "New pods wait until you act."
     if result.damage.is_lasting:
         return _LASTING_COSTS[result.damage]
     if result.needs_repair:

@@ -399,8 +399,8 @@ def fault_table(tally: RehearsalTally) -> Iterator[str]:
     outcomes, stalls = group_by_fault_type(tally)
     if any("," in name for name in tally.by_fault):
         yield "each run is counted in the rows of both its faults; use -o json for each pair"
-    names = name_verdicts(tally)
-    widths = {verdict: len(head) + 2 for verdict, head in names.items() if tally.verdicts[verdict]}
+    names = name_verdicts(tally) | {Verdict.RISK: "risk"}
+    widths = {verdict: max(len(head), 4) + 1 for verdict, head in names.items() if tally.verdicts[verdict]}
     yield (
         f"{'FAULT':<16}"
         + "".join(f"{names[outcome].upper():>{width}}" for outcome, width in widths.items())
