@@ -39,6 +39,7 @@ def print_counts(summaries: list[RunSummary]) -> None:
     groups = {
         "failed": [run for run in summaries if run.has_failed],
         "exempt": [run for run in summaries if run.verdict is Verdict.LAID],
+        "added risk": [run for run in summaries if run.verdict is Verdict.RISK],
         "lasting stall": [run for run in summaries if is_lasting(run)],
         "quorum loss": [run for run in summaries if run.without],
         "lost rows": [run for run in summaries if any(found.invariant == "S17" for found in run.violations)],
@@ -48,7 +49,7 @@ def print_counts(summaries: list[RunSummary]) -> None:
         print(f"  {name}: {len(runs)} of {len(summaries)}", *(f"{fault}={count}" for fault, count in faults))
     for run in groups["failed"]:
         print(f"  failure: {run.case.planned_faults[0]}: {run.reasons[0]}")
-    healed = (run for run in summaries if run.verdict is not Verdict.LAID and not is_lasting(run))
+    healed = (run for run in summaries if run.verdict not in (Verdict.LAID, Verdict.RISK) and not is_lasting(run))
     worst = max(healed, key=lambda run: max(run.stalls))
     print(f"  worst stall with a fault: {max(worst.stalls):g} s ({worst.case.planned_faults[0]})", flush=True)
 

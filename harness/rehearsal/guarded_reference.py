@@ -10,7 +10,7 @@ from dataclasses import replace
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput, Refused
 from harness.procedures.request import PlanRequest
-from harness.rehearsal import worker_pool
+from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
@@ -46,8 +46,11 @@ class GuardedReference:
         """Yield the guarded procedure's runs with the only fault of ``case``. The caller may stop early."""
         guarded, (planned,) = self._find_guarded_case(case), case.planned_faults
         assert guarded is not None, "the caller must check is_available"
-        faults = [catalogue.get_fault(planned.fault_name)]
-        cases = single_faults.pseudorandom_order(single_faults.single_faults(guarded, self._points[guarded], faults))
+        fault, points = catalogue.get_fault(planned.fault_name), self._points[guarded]
+        if single_run.is_permanent(planned):
+            # The lasting effect of a lost node depends on the members that run, and not on the instant.
+            points = list({(point.member_count, point.running_members): point for point in points}.values())
+        cases = single_faults.pseudorandom_order(single_faults.single_faults(guarded, points, [fault]))
         # A procedure with the same steps has the same result at the same point, also with an unusual schedule.
         same_point = replace(case, request=guarded.request, mutation="", export=None, max_stall=None)
         cases = list(dict.fromkeys([same_point, *cases]))

@@ -236,7 +236,7 @@ class RehearsalTally:
 
     @property
     def failed_runs(self) -> int:
-        """Return the number of failed runs, excluding those whose fault also breaks an idle cluster."""
+        """Return the number of failed runs, excluding the exempt ones."""
         return sum(group.count for group in self._failures.values())
 
     @property

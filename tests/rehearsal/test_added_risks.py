@@ -103,8 +103,8 @@ def test_removal_to_two_members_passes_with_its_cost(fault, damage):
 @pytest.mark.parametrize(
     ("versions", "step", "node", "damage"),
     [
-        (V1_15_39, "1", SECOND, None),
-        (V1_15_39, "1", FIRST, DamageLevel.LOST_ROWS),
+        (V1_15_39, "check nb", SECOND, None),
+        (V1_15_39, "check nb", FIRST, DamageLevel.LOST_ROWS),
         (V1_16_2, "confirm addresses", SECOND, DamageLevel.NONE),
     ],
     ids=["heals", "second cluster", "stale member"],
@@ -112,7 +112,7 @@ def test_removal_to_two_members_passes_with_its_cost(fault, damage):
 def test_wipe_is_exempt_if_it_does_same_damage_without_change(versions, step, node, damage):
     """The leader checker of v1.16.2 leaves the stale member in the cluster."""
     case = Case(PlanRequest("guarded", "add", SPARE), ClusterSpec(spares=1, versions=versions))
-    run = rehearse(case, f"{step}:{'before' if step == '1' else 'after'}:wipe@{node}")
+    run = rehearse(case, f"{step}:{'before' if step == 'check nb' else 'after'}:wipe@{node}")
     assert (run.verdict is Verdict.LAID, run.has_failed) == (damage is not None, False)
     assert damage is None or run.damage >= damage
 

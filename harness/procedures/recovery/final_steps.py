@@ -27,8 +27,8 @@ RECONNECT_NOTE = (
 )
 
 _COMPACT_LATER_NOTE = (
-    "after you have added the other members, run ovnswap apply recover again. It then only compacts the logs, so that "
-    "no member keeps the bootstrap snapshot"
+    "unless you add the other members with ovnswap apply, run ovnswap apply recover again afterwards. It then only "
+    "compacts the logs, so that no member keeps the bootstrap snapshot"
 )
 
 

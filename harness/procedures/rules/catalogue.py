@@ -153,7 +153,7 @@ LEADER_MOVED = SafetyRule(
     "LEADER-MOVED",
     "A server transfers its leadership before its pod is deleted.",
     _RESTARTS,
-    apply="Makes up to 16 transfers.",
+    apply="Makes up to 16 transfers, and also keeps both leaders off the pod that is first in its own NODE_IPS.",
     guide=_SAME_TRANSFERS,
     script="Makes up to 16 transfers.",
     commands="Request the transfer before each restart.",
