@@ -26,14 +26,14 @@ from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.rules.base import Problem
 from harness.procedures.safe_points import find_list_hazard
-from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
+from harness.procedures.steps import Backup, ConfirmEnd, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout_control import pause_rollout
 from harness.procedures.steps.transfer import is_between_kicks
 from harness.procedures.steps.waits import POLL_INTERVAL, receive_wait_reasons, sleep_for, waiting_for
 from harness.procedures.steps.warnings import receive_warnings
-from harness.runner.bootstrap_snapshots import SnapshotCompactor
+from harness.runner.bootstrap_snapshots import compact_bootstrap_snapshots
 from harness.runner.election_timers import TimerOverride
 from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
 from harness.runner.journal import Journal
@@ -225,7 +225,6 @@ class Runner:
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
-        self._compactor = SnapshotCompactor(self._executor)
         self._rebuild_guard = RebuildGuard(self._executor)
         self._warnings: set[tuple[int, str]] = set()
         self._checks_ports = protected and plan.verb in MEMBERSHIP_VERBS
@@ -476,6 +475,8 @@ class Runner:
             self._timers.adopt(view)
         self._rebuild_guard.check_before(step, view)
         self._rollout_guard.start_step(step, view)
+        if isinstance(step, ConfirmEnd) and self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS:
+            view = compact_bootstrap_snapshots(self._executor, view)
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -490,8 +491,6 @@ class Runner:
                 self._run_guard(self._rollout_guard.check, view)
             if self._is_guarded_change and not step.read_only:
                 view = self._timers.raise_if_needed(view)
-                if self._plan.verb in MEMBERSHIP_VERBS:
-                    view = self._compactor.compact_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))
         except _StoppedBeforeChange as stop:
             raise stop.error from None

@@ -50,7 +50,7 @@ def initial_leaders(monkeypatch):
 def test_rehearsal_and_its_replay_start_with_leaders_of_cluster_file(cluster_file, initial_leaders):
     result = ovnswap(*REMOVE, cluster_file, "--at", "4:before:crash@sb-leader", "-o", "json")
     replay = ovnswap(*shlex.split(json.loads(result.stdout)["replay"])[1:], "-o", "json")
-    assert initial_leaders == [["cedar", "birch"]] * 2
+    assert initial_leaders == [["cedar", "birch"]] * 4, "each run and its control run"
     assert json.loads(replay.stdout)["story"] == json.loads(result.stdout)["story"]
 
 

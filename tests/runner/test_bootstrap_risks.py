@@ -13,7 +13,7 @@ from harness.procedures.steps.compaction import keeps_bootstrap_snapshot
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.damage import DamageLevel
-from harness.runner.bootstrap_snapshots import SnapshotCompactor
+from harness.runner.bootstrap_snapshots import compact_bootstrap_snapshots
 from tests.support import step_lookup
 from tests.support.views import healthy, names_of
 
@@ -81,12 +81,11 @@ def test_damaged_file_of_founder_loses_no_rows_after_cluster_has_grown_from_one_
         assert not {"S15", "S17"} & {found.invariant for found in scenario.non_exempt_violations(observation.outcome)}
 
 
-def test_compaction_waits_for_healthy_cluster():
+def test_compaction_is_skipped_while_member_is_down():
     with closing(create_cluster("sim", ClusterSpec(versions=V1_17_6))) as lab:
-        compactor = SnapshotCompactor(lab)
         lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
         lab.sleep(60)
-        assert len(list_uncompacted(compactor.compact_if_needed(lab.view()))) == 4
+        assert len(list_uncompacted(compact_bootstrap_snapshots(lab, lab.view()))) == 4
         lab.inject(Fault(FaultKind.NODE_UP, (THIRD,)))
         lab.sleep(120)
-        assert list_uncompacted(compactor.compact_if_needed(lab.view())) == []
+        assert list_uncompacted(compact_bootstrap_snapshots(lab, lab.view())) == []

@@ -5,6 +5,7 @@ schedules a function, and the ``before`` and ``after`` hooks run around every mu
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from itertools import permutations
 from typing import Any
 
@@ -26,6 +27,8 @@ class StubExecutor:
     command_runner = None
 
     def __init__(self, cluster: Cluster, *, still: bool = False) -> None:
+        # A transfer always chooses the same successor here, as it does in that release.
+        cluster.versions = replace(cluster.versions, ovs="3.1.0")
         self.cluster = cluster
         self.start = cluster.at
         self.still = still
