@@ -51,3 +51,9 @@ def faults_of_0_6() -> Iterator[None]:
 def without_start_checks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Skip the simulation before ``apply``, to test a run whose damage it did not predict."""
     monkeypatch.setattr("harness.operations.replan.add_start_checks", lambda _request, plan, *_, **__: plan)
+
+
+@pytest.fixture
+def leaders_stay_on_first_member(monkeypatch):
+    """Let the first member in NODE_IPS keep leading, for a test of the other rules that move a leader."""
+    monkeypatch.setattr("harness.cluster.bootstrap_risk.find_exposed_leaders", lambda *_: [])

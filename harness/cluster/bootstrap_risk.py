@@ -39,7 +39,11 @@ def find_exposed_leaders(view: ClusterView, unsuitable: Collection[str] = ()) ->
     members = health.all_member_hosts(view)
     if any(health.live_hosts(view, database) != members for database in DATABASES):
         return []
-    return exposed if members.intersection(view.node_ips).difference(bootstrapping, unsuitable) else []
+    # OVSDB can choose any member. A leader that some pod does not list would stall sb (see nb_leader.py).
+    lists = [view.node_ips, *(node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.address in members)]
+    if not all(map(members.issubset, lists)):
+        return []
+    return exposed if members.difference(bootstrapping, unsuitable) else []
 
 
 def _chooses_successor_at_random(ovs: str) -> bool:

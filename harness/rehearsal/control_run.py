@@ -72,7 +72,9 @@ class Controls:
     def _run_control(self, case: Case) -> ControlResult:
         if case not in self._results:
             summary = self._run(case)
-            self._results[case] = ControlResult(summary.damage, max(summary.stalls), _list_violated(summary))
+            self._results[case] = ControlResult(
+                summary.damage, max(summary.stalls), _list_violated(summary), summary.new_pod_wait
+            )
         return self._results[case]
 
     def _is_explained_by(self, control: ControlResult, run: RunSummary) -> bool:

@@ -46,6 +46,7 @@ class ControlResult:
     damage: DamageLevel
     stall: float
     violated: frozenset[str]
+    new_pod_wait: float = 0.0
 
 
 def has_lost_rows(problems: Iterable[Reason]) -> bool:

@@ -20,7 +20,7 @@ class FaultDamage:
     Attributes:
         needs_repair: Whether an operator must act, which is also true for an unhealthy cluster that serves its clients.
         is_added: Whether the result is worse than that of the control run.
-        case: The run with the longest stall among those with this result.
+        case: The run in which new pods waited longest, among those with this result. ``wait`` has its seconds.
         points: The injection points at which the fault has this result.
     """
 
@@ -29,7 +29,7 @@ class FaultDamage:
     is_added: bool
     case: Case
     control: ControlResult | None
-    stall: float
+    wait: float
     seconds_without_quorum: float
     needs_rerun: bool
     runs: int = 1
@@ -44,7 +44,7 @@ class FaultDamage:
             is_added=run.verdict is Verdict.RISK or (is_worse and run.verdict is not Verdict.LAID),
             case=run.case,
             control=run.control,
-            stall=max(run.stalls),
+            wait=max(run.new_pod_wait, *run.stalls),
             seconds_without_quorum=run.without,
             needs_rerun=run.damage is DamageLevel.LASTING_STALL and run.stalls_until_rerun,
             points={(fault.step, fault.position) for fault in run.case.planned_faults},
@@ -60,7 +60,7 @@ class FaultDamage:
     @property
     def rank(self) -> tuple[tuple[bool, DamageLevel], float, str]:
         # Parallel runs finish in any order, so the case decides a tie.
-        return self.severity, self.stall, self.case.identity
+        return self.severity, self.wait, self.case.identity
 
 
 class DamageByFault:

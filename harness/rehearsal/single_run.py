@@ -187,7 +187,8 @@ class RunSummary:
             return DamageLevel.LASTING_QUORUM_LOSS
         if self.ends_without_service or self.stalls_until_repair or self.stalls_until_rerun:
             return DamageLevel.LASTING_STALL
-        return DamageLevel.STALL if max(self.stalls) > MAX_UNNOTICED_STALL else DamageLevel.NONE
+        has_stalled = max(self.stalls) > MAX_UNNOTICED_STALL or self.new_pod_wait > pod_network.MAX_RESTART_SECONDS
+        return DamageLevel.STALL if has_stalled else DamageLevel.NONE
 
     @property
     def is_inconclusive(self) -> bool:

@@ -21,13 +21,14 @@ from tests.support.safety_rules.routes import OPERATORS, Task
 from tests.support.truth.lab import Lab
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_17_6)
-LEADER, FOLLOWER, WIPED, SPARE = SPEC.node_names()
+FOLLOWER, LEADER, WIPED, SPARE = SPEC.node_names()
 
 
 @pytest.fixture
 def lab():
     """Yield a cluster in which one node has lost its files, and has rejoined with new server IDs."""
     with closing(Lab(SPEC, Tape(), since=0.0)) as cluster:
+        cluster.choose_leader(LEADER, DATABASES)
         cluster.sleep(40.0)
         cluster.inject(Fault(FaultKind.WIPE, (WIPED,)))
         cluster.inject(Fault(FaultKind.CRASH, (WIPED,)))

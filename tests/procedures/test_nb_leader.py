@@ -95,6 +95,7 @@ def move_leader(lab: LabExecutor, database: Database, node: str) -> None:
     lab.sleep(1)
 
 
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_runner_moves_sb_leader_that_has_returned_to_old_node() -> None:
     with Lab("sim").closing(SPEC, Tape(seed=2)) as lab:
         plan = until_first_roll(lab)
@@ -105,6 +106,7 @@ def test_runner_moves_sb_leader_that_has_returned_to_old_node() -> None:
         assert leader(lab, Database.SB) != LEADER
 
 
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
     requests = []
 

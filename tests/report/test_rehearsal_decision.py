@@ -296,3 +296,10 @@ def test_page_shows_arguments_of_commands_as_text() -> None:
     command = RunCommand("mute", ("./mute.sh", "<b>`all`</b> & more"), timeout=45, cleanup=True)
     _, page = render_with(replace(baseline, plan=replace(baseline.plan, steps=(*baseline.plan.steps, command))))
     assert mentions(Reader(page).text, "./mute.sh '<b>`all`</b> & more'", "timeout 45 s", "after an abort")
+
+
+def test_stall_risk_states_wait_of_new_pods_if_that_exceeds_write_stall() -> None:
+    (risk,) = decide(
+        (faulty_run("9:before:node-loss@ams-1", stalls=(6.0, 6.0), new_pod_wait=372.0),), exposure=None
+    ).risks
+    assert numbers_in(risk.cost) == [372]

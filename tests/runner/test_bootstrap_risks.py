@@ -39,6 +39,8 @@ def test_leader_stays_without_suitable_successor():
     view = cluster.view()
     assert not bootstrap_risk.find_exposed_leaders(view, [cluster.address(SECOND), cluster.address(THIRD)])
     assert not bootstrap_risk.find_exposed_leaders(replace(view, versions=replace(view.versions, ovs="3.1.0")))
+    shorter = healthy(3).lead(Database.NB, FIRST).rollout_halfway(view.node_ips[:2], (SECOND,))
+    assert not bootstrap_risk.find_exposed_leaders(shorter.view())
     assert not bootstrap_risk.find_exposed_leaders(cluster.crash(THIRD).view())
 
 

@@ -5,7 +5,6 @@ schedules a function, and the ``before`` and ``after`` hooks run around every mu
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from itertools import permutations
 from typing import Any
 
@@ -27,8 +26,6 @@ class StubExecutor:
     command_runner = None
 
     def __init__(self, cluster: Cluster, *, still: bool = False) -> None:
-        # A transfer always chooses the same successor here, as it does in that release.
-        cluster.versions = replace(cluster.versions, ovs="3.1.0")
         self.cluster = cluster
         self.start = cluster.at
         self.still = still
@@ -162,6 +159,13 @@ class StubExecutor:
         others = [s.node for s in raft.live() if s.node != via]
         if raft.leader == via and others:
             raft.leader, raft.term = others[0], raft.term + 1
+        self._done()
+        return Reply(0, "")
+
+    def compact_log(self, database: Database, via: str) -> Reply:
+        self._mutate("compact_log", database, via)
+        raft = self.cluster.raft[database]
+        raft.log_start = raft.log_end
         self._done()
         return Reply(0, "")
 

@@ -75,7 +75,7 @@ def _describe_failure(run: RunSummary) -> Risk:
         has_lost_quorum = rate_damage(run.problems[0]) is Damage.QUORUM
         cost = "Quorum loss." if has_lost_quorum else "The procedure breaks a safety rule."
     elif run.outcome == STALL_OUTCOME:
-        cost = f"New pods wait {format_seconds(max(run.stalls))}."
+        cost = f"New pods wait {format_seconds(max(run.new_pod_wait, *run.stalls))}."
     else:
         cost = "An unfinished change or an unhealthy cluster."
     is_documented = run.case.request.procedure == ProcedureName.DOCUMENTED
@@ -87,7 +87,7 @@ def _list_damage_risks(rehearsal: Rehearsal, results: dict[str, FaultDamage]) ->
     """Yield the risks, worst first. Similar results share a line, unless they are added and lasting."""
     groups: dict[tuple[object, ...], list[FaultDamage]] = {}
     for name, result in sorted(results.items(), key=lambda item: item[1].rank, reverse=True):
-        if not result.needs_repair and result.stall <= rehearsal.fault_free_stall + MIN_ADDED_STALL_SECONDS:
+        if not result.needs_repair and result.wait <= rehearsal.fault_free_stall + MIN_ADDED_STALL_SECONDS:
             continue
         has_own_line = result.is_added and result.damage.is_lasting and not rehearsal.pairs
         key = result.severity, result.is_added, _has_interference(result), name if has_own_line else ""
@@ -105,7 +105,7 @@ def _describe_cost(result: FaultDamage) -> str:
         return _LASTING_COSTS[result.damage]
     if result.needs_repair:
         return "An unhealthy cluster."
-    wait = f"New pods wait {format_seconds(result.stall)}."
+    wait = f"New pods wait {format_seconds(result.wait)}."
     if result.seconds_without_quorum and result.case.request.verb != PlanVerb.RECOVER:
         return f"Quorum loss for {format_seconds(result.seconds_without_quorum)}. {wait}"
     return wait
@@ -127,7 +127,7 @@ def _list_consequences(rehearsal: Rehearsal, result: FaultDamage) -> Iterator[st
     elif other is not None and other.damage is DamageLevel.LOST_ROWS:
         yield "On another node, this fault can lose rows even without the change."
     elif result.control is not None and not result.needs_repair:
-        yield f"Without the change: {format_seconds(result.control.stall)}."
+        yield f"Without the change: {format_seconds(max(result.control.new_pod_wait, result.control.stall))}."
 
 
 def _describe_window(rehearsal: Rehearsal, result: FaultDamage) -> str:
