@@ -475,8 +475,7 @@ class Runner:
             self._timers.adopt(view)
         self._rebuild_guard.check_before(step, view)
         self._rollout_guard.start_step(step, view)
-        if isinstance(step, ConfirmEnd) and self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS:
-            view = compact_bootstrap_snapshots(self._executor, view)
+        view = self._compact_before_end(step, view)
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -506,6 +505,11 @@ class Runner:
             with suppress(OSError):  # A lab may have no real backup file.
                 self._database_size = max(self._database_size, Path(text).stat().st_size)
         self._finish(number, step, "done", started, text, reply=reply)
+
+    def _compact_before_end(self, step: Step, view: ClusterView) -> ClusterView:
+        if isinstance(step, ConfirmEnd) and self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS:
+            return compact_bootstrap_snapshots(self._executor, view)
+        return view
 
     def _build_timeout_error(self, step: Step, timeout: WaitTimeout, restarts: RestartWatcher) -> OvnswapError:
         seen, why, todo = str(timeout), f"step {step.title!r} did not finish", self._blocking_finding_advice()

@@ -29,7 +29,11 @@ STALE_MEMBER = Violation("P8", "nb has a stale member")
 HEALTHY = {}
 STALL = {"stalls": (1.0, 40.0)}
 UNHEALTHY = {"verdict": Verdict.STUCK, "problems": (STALE_MEMBER,)}
-NO_SERVICE = {"verdict": Verdict.STUCK, "problems": (Violation("L1", "sb has no writes"),), "ends_without_service": True}
+NO_SERVICE = {
+    "verdict": Verdict.STUCK,
+    "problems": (Violation("L1", "sb has no writes"),),
+    "ends_without_service": True,
+}
 REVIVED = {"ends_without_quorum": True}
 """A run that passes only because the lab has powered a lost node on again."""
 NO_QUORUM = {"verdict": Verdict.STUCK, "problems": (Violation("L1", "nb has no leader"),), **REVIVED}

@@ -152,9 +152,9 @@ def transfer_leadership_away(
     * No leader is on ``tied_nodes``, whose pods Kubernetes may delete instead. This gets only a few attempts.
 
     All transfers happen while the member still runs, because the cluster may not tolerate a failure afterwards.
-    They end after ``timeout`` seconds, not counting the waits for the leader checker. A failure is ignored, because
-    stopping a server that is still the leader only delays writes by one election timeout. See
-    :func:`request_transfer` for ``is_required``.
+    They end after ``timeout`` seconds, not counting the waits for the leader checker or the transfers that prevent a
+    bootstrap. A failure is ignored, because stopping a server that is still the leader only delays writes by one
+    election timeout. See :func:`request_transfer` for ``is_required``.
     """
     if node is None:
         return
@@ -169,11 +169,9 @@ def transfer_leadership_away(
         avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if attempt < _MAX_OPTIONAL_TRANSFERS else set()
         if are_leaders_split(leaders.values(), isolated_hosts):
             avoided.add(next(alternating))
-        exposed = (
-            bootstrap_risk.find_exposed_leaders(view, stopping | avoided) if attempt < _MAX_BOOTSTRAP_TRANSFERS else []
-        )
+        exposed = _find_exposed(view, stopping | avoided, attempt)
         # An exposed leader moves first, so that it does not stay exposed during the transfers of the other database.
-        database = next(iter(exposed), None) or _select_transfer(view, stopping, avoided)
+        database = exposed or _select_transfer(view, stopping, avoided)
         if database is None:
             if _move_northd_lock(executor, node, tied_nodes) or nb_leader.unlisted_leader(view, stopping) is None:
                 return
@@ -185,11 +183,22 @@ def transfer_leadership_away(
         next_transfer_at[database] = started + _NORTHD_RECONNECT_TIME
         if not request_transfer(executor, view, database, is_required=is_required, is_before_stop=True):
             break
-        if can_transfer_stop_leader(view):
-            if not health.all_problems(view):
-                _await_former_leader(executor, view.name_at(leaders[database]))
+        if can_transfer_stop_leader(view) and not health.all_problems(view):
+            _await_former_leader(executor, view.name_at(leaders[database]))
+        if exposed or can_transfer_stop_leader(view):
             deadline += executor.now() - started
-    # The conditions cannot all be met. Moving the leaders off the node matters most, because it avoids an election.
+    _leave_node(executor, node, tied_nodes, is_required=is_required)
+
+
+def _find_exposed(view: ClusterView, unsuitable: Collection[str], attempt: int) -> Database | None:
+    """Return a database whose leader should leave a pod that could bootstrap a second cluster, or None."""
+    if attempt >= _MAX_BOOTSTRAP_TRANSFERS:
+        return None
+    return next(iter(bootstrap_risk.find_exposed_leaders(view, unsuitable)), None)
+
+
+def _leave_node(executor: Executor, node: str, tied_nodes: Collection[str], *, is_required: bool) -> None:
+    """Move the leaders and the lock off ``node``, whichever members take them, to avoid an election."""
     for database in (Database.SB, Database.NB):
         view = executor.view()
         if (leader := view.leader(database)) is not None and leader[0] == node:
