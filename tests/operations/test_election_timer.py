@@ -5,8 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_17_6
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -24,7 +23,8 @@ REPLACE = ("apply", "replace", OLD, "--with", NEW)
 
 
 def create_lab(sb_mib=126, tape=None):
-    spec = ClusterSpec(spares=1, versions=V1_17_6, sizes=DatabaseSizes(10, sb_mib))
+    # Since OVS 3.3, a leader sends heartbeats during a download, so a database of this size needs no longer timer.
+    spec = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.13.15", "3.1.5"), sizes=DatabaseSizes(10, sb_mib))
     return closing(SimulatedExecutor(spec, tape))
 
 

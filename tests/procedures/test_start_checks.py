@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import V1_17_6
+from ci.pinned import V1_13_15, V1_17_6
 from harness import ClusterSpec, create_cluster
 from harness.cli.options.procedure import bind_procedure
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, NodeFiles
@@ -66,7 +66,6 @@ def find_ids(plan: Plan, verdict: str) -> set[str]:
     [
         ("remove_and_restart", OLD, "Q-PLAN", True),
         ("remove_and_claim_acceptance", OLD, "Q-PLAN", True),
-        ("add_and_delete_two_pods", SPARE, "SIMULATION", True),
         ("remove_from_nb_only", OLD, "SIMULATION", False),
         ("remove_and_keep_files", OLD, "SIMULATION", False),
         ("remove_and_delete_pod", OLD, "Q-PLAN", True),
@@ -93,6 +92,18 @@ def test_simulation_alone_refuses_quorum_loss(view: ClusterView, monkeypatch: py
     (refusal,) = decide(make_request(f"{MODULE}:remove_and_restart"), view).refusals
     assert refusal.id == "SIMULATION"
     assert "--accept-stall" in refusal.todo
+
+
+def test_temporary_quorum_loss_that_only_simulation_finds_is_refused_unless_stall_is_accepted() -> None:
+    # On the newest releases, the first pod has returned before the second one stops.
+    with closing(create_cluster("sim", ClusterSpec(spares=1, versions=V1_13_15))) as lab:
+        view = lab.view()
+    request = make_request(f"{MODULE}:add_and_delete_two_pods", SPARE)
+    unchecked = build_plan(request, view, lambda _node: None)
+    assert not unchecked.refusals, "a rehearsal must be able to run the plan"
+    assert find_ids(decide(request, view), REFUSED) == {"SIMULATION"}
+    assert find_ids(decide(request_saved(unchecked), view), REFUSED) == {"SIMULATION"}
+    assert not decide(replace(request, accept_stall=True), view).refusals
 
 
 def test_step_that_ends_without_quorum_is_not_accepted_without_simulation(view: ClusterView) -> None:
