@@ -27,7 +27,7 @@ lazy from harness.cli.output import check_writable, write
 lazy from harness.cli.suggestions import add_cluster_arguments, suggest
 lazy from harness.cluster import DATABASES, ClusterView
 lazy from harness.cluster.database_copy import FileInspector
-lazy from harness.cluster.preflight import OK, REFUSED, WARN, Check
+lazy from harness.cluster.preflight import OK, REFUSED, SIMULATION, WARN, Check
 lazy from harness.cluster.procedure_names import PlanVerb
 lazy from harness.executors.kube.executor import KubernetesExecutor
 lazy from harness.operations import connection
@@ -41,7 +41,6 @@ lazy from harness.procedures.diagnosis.base import Files
 lazy from harness.procedures.diagnosis.conditions import pasted_input, storage
 lazy from harness.procedures.notes import find_tool_to_suspend
 lazy from harness.procedures.plan import Plan, Task
-lazy from harness.procedures.planning.validation import SIMULATION
 lazy from harness.procedures.request import PlanRequest
 lazy from harness.rehearsal import receipt
 lazy from harness.rehearsal.durations import estimate_durations

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
-from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
+from harness.cluster.preflight import OK, REFUSED, SIMULATION, WARN, Advice, Check
 from harness.procedures import diagnosis
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import (
@@ -39,7 +39,7 @@ MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
 commands reaches the requested membership. ``Q-PLAN`` is the quorum forecast of the plan's steps.
 """
 
-SIMULATION, STALL, STEP_ADDRESS, FILES_KEPT = "SIMULATION", "STALL", "STEP-ADDRESS", "FILES-KEPT"
+STALL, STEP_ADDRESS, FILES_KEPT = "STALL", "STEP-ADDRESS", "FILES-KEPT"
 """The IDs of the checks that a user's plan gets before it starts.
 
 ``STALL`` is a warning that records ``--accept-stall`` in a saved plan.
