@@ -84,6 +84,9 @@ class Executor(Protocol):
 
     def rollout_status(self, kind: str, workload: str) -> RolloutStatus: ...
 
+    def read_northd_probe(self, via: str) -> Reply:
+        """Query ovn-northd's probe interval in NB_Global. The reply's text is empty if the option is not set."""
+
     def previous_log(self, pod: str, lines: int) -> Reply:
         """Return the last ``lines`` lines that the previous ovn-central container of ``pod`` logged."""
 
@@ -139,6 +142,9 @@ class Executor(Protocol):
     def set_election_timer(self, database: Database, via: str, milliseconds: int) -> Reply:
         """Send ``cluster/change-election-timer`` to the leader."""
 
+    def set_northd_probe(self, via: str, milliseconds: int | None) -> Reply:
+        """Set ovn-northd's probe interval in NB_Global through the server on ``via``, or remove the option for None."""
+
     def restore(self, database: Database, via: str, path: Path) -> Reply:
         """Replace all rows with those of the backup ``path``. Like ``ovsdb-client restore``, this changes all UUIDs."""
 
@@ -178,6 +184,9 @@ class Executor(Protocol):
 
     def save_election_timer(self, database: Database, milliseconds: int | None) -> None:
         """Store a timer in an annotation of the ovn-central Deployment, or remove the annotation for None."""
+
+    def save_northd_probe(self, milliseconds: int | None) -> None:
+        """Store ovn-northd's probe interval like :meth:`save_election_timer`."""
 
     # -- change the database files ------------------------------------------------------------------------------
 
@@ -400,7 +409,15 @@ class Timing:
 
 
 MUTATING_METHODS = (
-    *("kick", "move_leadership", "compact_log", "set_election_timer", "restore"),
+    *(
+        "kick",
+        "move_leadership",
+        "compact_log",
+        "set_election_timer",
+        "set_northd_probe",
+        "save_northd_probe",
+        "restore",
+    ),
     *("label_node", "cordon", "delete_node", "annotate_pod", "delete_pod", "delete_pods", "scale", "set_env"),
     *("set_env_in_all_containers", "patch_rollout", "pause", "resume", "restart_rollout", "save_election_timer"),
     *("set_aside", "remove_directory", "stage_backup", "found_cluster"),

@@ -10,7 +10,7 @@ import math
 import re
 from dataclasses import dataclass
 
-from harness.cluster import CENTRAL, ClusterView, Database, saved_fields
+from harness.cluster import CENTRAL, ClusterView, Database, northd, saved_fields
 from harness.cluster.kube_ovn_releases import ovs_patch_release, probes_check_files
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 
@@ -136,6 +136,21 @@ def suggested_timer_ms(view: ClusterView, database: Database) -> int | None:
     if not pause or (leader := view.leader(database)) is None or pause * 1000 <= leader[1].election_timer:
         return None
     return min(math.ceil(pause * TIMER_MARGIN) * 1000, MAX_TIMER_MS)
+
+
+def expected_download_seconds(view: ClusterView) -> float:
+    """Return the time that the leader of the larger database needs to reply to a new ovn-northd."""
+    sizes = database_sizes(view)
+    return 0.0 if sizes is None else cluster_costs(view).download * max(sizes)
+
+
+def suggested_probe_ms(view: ClusterView) -> int | None:
+    """Return a longer probe interval if a new ovn-northd would disconnect during its download, or else None."""
+    interval_ms, seconds = northd.get_probe_interval(view), expected_download_seconds(view)
+    # A client sends a probe after one interval, and disconnects after another (lib/reconnect.c).
+    if not interval_ms or seconds * 1000 <= 2 * interval_ms:
+        return None
+    return math.ceil(seconds * TIMER_MARGIN) * 1000
 
 
 def next_timer_ms(current: int, target: int) -> int:

@@ -34,7 +34,11 @@ NOT_CONNECTED = "not connected"
 DEFAULT_PROBE_INTERVAL_MS = 5000
 """The default of both ovn-northd and Kube-OVN's OVN_NORTHD_PROBE_INTERVAL."""
 
-PROBE_INTERVAL_OPTION = "NB_Global . options:northd_probe_interval"
+MIN_PROBE_INTERVAL_MS = 1000
+"""The shortest probe interval that OVS uses. It rounds lower values up, except for 0, which disables the probe."""
+
+_PROBE_INTERVAL_KEY = "northd_probe_interval"
+PROBE_INTERVAL_OPTION = f"NB_Global . options:{_PROBE_INTERVAL_KEY}"
 
 PROBE_INTERVAL_QUERY = f"ovn-nbctl --no-leader-only --timeout=5 --if-exists get {PROBE_INTERVAL_OPTION}"
 """The command that prints the interval in an ovn-central container. collect.sh runs the same command."""
@@ -140,3 +144,19 @@ def parse_probe_interval(output: str) -> int | None:
     """Return the milliseconds from :data:`PROBE_INTERVAL_QUERY`, or None if it failed or the option is not set."""
     match = re.fullmatch(r'"?([0-9]{1,9})"?', output.strip())
     return int(match[1]) if match is not None else None
+
+
+def get_probe_interval(view: ClusterView) -> int:
+    """Return the interval in milliseconds that ovn-northd uses, or the default if it is unknown. 0 means no probe."""
+    if view.northd_probe_ms is None:
+        return DEFAULT_PROBE_INTERVAL_MS
+    return max(view.northd_probe_ms, MIN_PROBE_INTERVAL_MS) if view.northd_probe_ms else 0
+
+
+def build_probe_change(milliseconds: int | None) -> list[str]:
+    """Return the command that sets the probe interval in an ovn-central container, or removes the option for None."""
+    if milliseconds is None:
+        change = f"remove NB_Global . options {_PROBE_INTERVAL_KEY}"
+    else:
+        change = f"set {PROBE_INTERVAL_OPTION}={milliseconds}"
+    return f"ovn-nbctl --no-leader-only --timeout=5 {change}".split()

@@ -21,6 +21,9 @@ ANNOTATIONS_BY_FIELD[PROGRESS_DEADLINE] = "ovnswap/previous-progress-deadline-se
 ELECTION_TIMERS = {database: f"election-timer-{database}" for database in DATABASES}
 """The names under which the election timers are saved. They are settings of the servers, not of the Deployment."""
 ANNOTATIONS_BY_FIELD |= {name: f"ovnswap/previous-{name}" for name in ELECTION_TIMERS.values()}
+NORTHD_PROBE = "northd-probe-interval"
+"""The name under which ovn-northd's probe interval is saved. It is an option in nb."""
+ANNOTATIONS_BY_FIELD[NORTHD_PROBE] = f"ovnswap/previous-{NORTHD_PROBE}"
 TEMPORARY_MIN_READY_SECONDS = "temporary-min-ready-seconds"
 """The name under which a run records its own minReadySeconds, unless that is the usual :data:`BRAKE`."""
 ANNOTATIONS_BY_FIELD[TEMPORARY_MIN_READY_SECONDS] = f"ovnswap/{TEMPORARY_MIN_READY_SECONDS}"

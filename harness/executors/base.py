@@ -488,8 +488,13 @@ class ClusterExecutor(Backend, ABC):
         return self.send_command(database, via, "cluster/change-election-timer", database.schema, str(milliseconds))
 
     def save_election_timer(self, database: Database, milliseconds: int | None) -> None:
-        key = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.ELECTION_TIMERS[database]]
-        annotations = {key: None if milliseconds is None else str(milliseconds)}
+        self._save_timer(saved_fields.ELECTION_TIMERS[database], milliseconds)
+
+    def save_northd_probe(self, milliseconds: int | None) -> None:
+        self._save_timer(saved_fields.NORTHD_PROBE, milliseconds)
+
+    def _save_timer(self, name: str, milliseconds: int | None) -> None:
+        annotations = {saved_fields.ANNOTATIONS_BY_FIELD[name]: None if milliseconds is None else str(milliseconds)}
         self._patcher.patch_workload("Deployment", CENTRAL, lambda _item: {"metadata": {"annotations": annotations}})
 
     def label_node(self, node: str, key: str, value: str | None) -> None:

@@ -14,24 +14,27 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.costs import next_timer_ms, saved_timer_ms, suggested_timer_ms
 from harness.errors import Inconclusive, OvnswapError, WaitTimeout
 from harness.runner.executor_wrapper import ExecutorWrapper
-
-CHANGE_TIMEOUT = 60.0
-"""The timeout for changing one timer, in seconds on the executor's clock. It allows for an election."""
+from harness.runner.northd_probe import CHANGE_TIMEOUT, ProbeOverride
 
 
 class TimerOverride:
-    """The election timers that a run has to restore. ``notify`` receives a description of each change."""
+    """The timers that a run has to restore: those for elections, and ovn-northd's probe interval.
+
+    ``notify`` receives a description of each change.
+    """
 
     def __init__(self, executor: ExecutorWrapper, notify: Callable[[str], None]) -> None:
         self._executor = executor
         self._notify = notify
         self._originals: dict[Database, int] = {}
+        self._probe = ProbeOverride(executor, notify)
 
     def adopt(self, view: ClusterView) -> None:
         """Take responsibility for the timers that an interrupted run has left raised."""
         for database in DATABASES:
             if (saved := saved_timer_ms(view, database)) is not None:
                 self._originals.setdefault(database, saved)
+        self._probe.adopt(view)
 
     def raise_if_needed(self, view: ClusterView) -> ClusterView:
         """Raise each timer that is too short for its database, and return the current view.
@@ -46,7 +49,7 @@ class TimerOverride:
                 self._set_timer(database, target)
                 self._notify(f"raised the election timer of {database} to {target / 1000:g} s until this run ends")
             view = self._executor.view()
-        return view
+        return self._probe.raise_if_needed(view)
 
     def restore(self) -> None:
         """Restore the timers. If that fails, the annotation remains, and ``ovnswap status`` reports it."""
@@ -60,6 +63,7 @@ class TimerOverride:
             else:
                 self._notify(f"restored {timer}")
         self._originals.clear()
+        self._probe.restore()
 
     def _set_timer(self, database: Database, target: int) -> None:
         """Change the timer until the leader reports ``target``. A server uses a new timer once it is committed."""

@@ -22,8 +22,8 @@ UNREPORTED = {
     "they only read": """
         ask backup check_conversion check_files configuration connect_as_client copies count_fault_effects file_damage
         files fired identity last_file_check_error list_events list_logs list_port_owners now pod_stops previous_log
-        probe_client_ports query_ports query_server raft_events rollout_status rows rows_aside status status_text
-        verify_files watch_quorum watch_switches
+        probe_client_ports query_ports query_server raft_events read_northd_probe rollout_status rows rows_aside status
+        status_text verify_files watch_quorum watch_switches
     """,
     "they manage the lab, its lock or its clock": """
         acquire at_next_election check_can_change client close dry_run guard leftovers release_lock require

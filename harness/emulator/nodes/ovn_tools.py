@@ -61,6 +61,11 @@ _CLIENT_OPTIONS = f"{_LOG_OPTIONS} leader-only p|private-key= c|certificate= C|c
 """Options that make no difference, because the lab's tools write no logs and do not simulate TLS."""
 
 
+_PROBE_CHANGE = re.compile(
+    rf"set {re.escape(northd.PROBE_INTERVAL_OPTION)}=([0-9]{{1,9}})|remove NB_Global \. options northd_probe_interval"
+)
+
+
 def _parse_ctl_arguments(call: ProgramCall, known: str, *, ignored: str) -> tuple[dict[str, str], list[str]]:
     """Return the options and the only command of ``ovn-nbctl``, ``ovn-sbctl`` or ``ovs-vsctl``.
 
@@ -449,7 +454,11 @@ class OvnTools:
         if args[:1] in (["get-connection"], ["get-ssl"]):
             call.write(f'read-write role="" ptcp:{database.client_port}:[::]\n' if args[0][4] == "c" else "")
         elif database is Database.NB and args == ["get", *northd.PROBE_INTERVAL_OPTION.split()]:
-            call.write(f'"{northd.DEFAULT_PROBE_INTERVAL_MS}"\n')
+            if not (reply := self._cluster.read_northd_probe(self._machine.name)).ok:
+                return call.fail(reply.text)
+            call.write(f"{reply.text}\n")
+        elif database is Database.NB and (change := _PROBE_CHANGE.fullmatch(" ".join(args))):
+            return self._cluster.set_northd_probe(self._machine.name, int(change[1]) if change[1] else None).code
         elif args == ["show"] and database is Database.NB:
             call.write("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
             call.write(f"router {uid('router')} (ovn-cluster)\n")

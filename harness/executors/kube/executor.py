@@ -33,7 +33,13 @@ from harness.cluster.installation import Installation
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
 from harness.cluster.nb_ports import OwnerResource
-from harness.cluster.northd import PROBE_INTERVAL_QUERY, STATUS_COMMANDS, build_northd_script, parse_probe_interval
+from harness.cluster.northd import (
+    PROBE_INTERVAL_QUERY,
+    STATUS_COMMANDS,
+    build_northd_script,
+    build_probe_change,
+    parse_probe_interval,
+)
 from harness.cluster.preflight import Acceptance
 from harness.cluster.running_releases import add_scripts
 from harness.cluster.runs.quorum import QuorumReader
@@ -271,12 +277,15 @@ class KubernetesExecutor(ClusterExecutor):
         leader, reply = view.leader(Database.NB), self._northd_probe_reply
         is_due = reply is None or (not reply.ok and self.now() - self._northd_probe_queried_at >= LOOKUP_RETRY_INTERVAL)
         if is_due and leader is not None and database_sizes(view) is not None:
-            self._northd_probe_reply = self._run_in_container(
-                leader[0], lambda container: ovsdb_commands.run(self.api, container, *PROBE_INTERVAL_QUERY.split())
-            )
+            self._northd_probe_reply = self.read_northd_probe(leader[0])
             self._northd_probe_queried_at = self.now()
         reply = self._northd_probe_reply
         return view if reply is None else replace(view, northd_probe_ms=parse_probe_interval(reply.text))
+
+    def read_northd_probe(self, via: str) -> Reply:
+        return self._run_in_container(
+            via, lambda container: ovsdb_commands.run(self.api, container, *PROBE_INTERVAL_QUERY.split())
+        )
 
     def verify_files(self, view: ClusterView, *, retry_unread: bool = False) -> ClusterView:
         """Run ``ovsdb-tool check-cluster`` once per running member, and return ``view`` with any problems added.
@@ -488,6 +497,13 @@ class KubernetesExecutor(ClusterExecutor):
             node,
             lambda container: ovsdb_commands.send_command(self.api, container, database, description, *command),
             modifies_cluster=True,
+        )
+
+    def set_northd_probe(self, via: str, milliseconds: int | None) -> Reply:
+        self._northd_probe_reply = None
+        command = build_probe_change(milliseconds)
+        return self._run_in_container(
+            via, lambda container: ovsdb_commands.run(self.api, container, *command), modifies_cluster=True
         )
 
     def control_northd(self, node: str, *commands: str) -> Reply:

@@ -32,6 +32,7 @@ from harness.cluster.file_checks import (
     reports_damage,
 )
 from harness.cluster.file_states import FileProblem, FileState
+from harness.cluster.northd import PROBE_INTERVAL_QUERY, build_probe_change
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.runs.recording import RecordedMessage
@@ -368,6 +369,18 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
 
     def send_command(self, database: Database, node: str, *command: str) -> Reply:
         return self._appctl(self.machines.require_machine(node), database, *command)
+
+    def read_northd_probe(self, via: str) -> Reply:
+        return self._run_nbctl(via, PROBE_INTERVAL_QUERY.split())
+
+    def set_northd_probe(self, via: str, milliseconds: int | None) -> Reply:
+        return self._run_nbctl(via, build_probe_change(milliseconds))
+
+    def _run_nbctl(self, node: str, command: list[str]) -> Reply:
+        if error := self.kube.find_kubelet_error(node):
+            return Reply(1, error)
+        socket = self.machines.require_machine(node).database_socket_path(Database.NB)
+        return self._run(command[0], f"--db=unix:{socket}", *command[1:])
 
     def control_northd(self, node: str, *commands: str) -> Reply:
         if error := self.kube.find_kubelet_error(node):

@@ -289,6 +289,28 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             reply = process.transfer_leadership()
         return Reply(reply.code, reply.text)
 
+    def read_northd_probe(self, via: str) -> Reply:
+        if error := self._find_nb_error(via):
+            return Reply(1, error)
+        milliseconds = self._northd.probe_interval_ms
+        return Reply(0, "" if milliseconds is None else f'"{milliseconds}"')
+
+    def set_northd_probe(self, via: str, milliseconds: int | None) -> Reply:
+        """Change the interval immediately. The transaction is not simulated, but it needs a leader."""
+        if error := self._find_nb_error(via):
+            return Reply(1, error)
+        if self.machines.find_leader(Database.NB) is None:
+            return Reply(1, "nb has no leader")
+        self._northd.set_probe_interval(milliseconds)
+        return Reply(0, "")
+
+    def _find_nb_error(self, node: str) -> str:
+        """Return why a command in the pod on ``node`` cannot reach its nb server, or "" if it can."""
+        if error := self.kube.find_kubelet_error(node):
+            return error
+        server = self._machine(node).server(Database.NB)
+        return UNREACHABLE_MESSAGE if server is None or server.paused else ""
+
     def control_northd(self, node: str, *commands: str) -> Reply:
         if error := self.kube.find_kubelet_error(node):
             return Reply(1, error)

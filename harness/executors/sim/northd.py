@@ -22,7 +22,7 @@ from math import inf
 from fake_raft import Process
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
-from harness.cluster.northd import ACTIVE_STATUS, NOT_CONNECTED
+from harness.cluster.northd import ACTIVE_STATUS, DEFAULT_PROBE_INTERVAL_MS, NOT_CONNECTED
 from harness.executor import Reply
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import SecondsClock, SimulatedMachine
@@ -34,8 +34,6 @@ TIE_CHOICE = "ovn-northd lock"
 MIN_BACKOFF = 1.0
 MAX_BACKOFF = 8.0
 
-SILENCE_TIMEOUT = 10.0
-"""The seconds after which ovn-northd disconnects from an unresponsive server. This is twice its probe interval."""
 
 POLL_INTERVAL = 0.5
 """The interval between polls of nb, in seconds."""
@@ -161,10 +159,10 @@ class Session:
         self._replied_at = now if self._size_model is None else inf
         """The time at which the leader has sent that copy, or infinity if ovn-northd has yet to request it."""
 
-    def update(self, now: float) -> None:
-        """Notice a lost leader, and make the connection attempts that are due."""
+    def update(self, now: float, silence_timeout: float) -> None:
+        """Notice a lost leader, at the latest after ``silence_timeout``, and make the attempts that are due."""
         if self.server is not None:
-            self._check_connection(self.server, now)
+            self._check_connection(self.server, now, silence_timeout)
         while self.server is None and self._addresses and self._next_attempt_at <= now:
             self._connect(now)
         if self._replied_at == inf and self.is_usable and self.server is not None and self._size_model is not None:
@@ -176,12 +174,12 @@ class Session:
         self.server, self.is_usable = None, False
         self._next_attempt_at = now + self._backoff.next_delay(was_established=True)
 
-    def _check_connection(self, server: Process, now: float) -> None:
+    def _check_connection(self, server: Process, now: float, silence_timeout: float) -> None:
         responds = not server.paused and self._machines.is_reachable(self._source, self.target)
         self.is_usable = responds and server.alive and server.is_leader
         if self.is_usable:
             self.heard_at = now
-        elif responds or now - self.heard_at >= SILENCE_TIMEOUT:
+        elif responds or now - self.heard_at >= silence_timeout:
             if responds and server.alive:
                 self._backoff.reset()
             elif now < self._replied_at:
@@ -201,6 +199,11 @@ class Session:
         self._next_attempt_at += self._backoff.next_delay()
 
 
+def _to_silence_timeout(probe_interval_ms: int) -> float:
+    """Return the seconds after which ovn-northd disconnects from an unresponsive server. 0 ms disables the probe."""
+    return 2 * probe_interval_ms / 1000 if probe_interval_ms else inf
+
+
 class NorthdConnections:
     """The sessions of all running ovn-northd instances, and their requests for the lock in sb."""
 
@@ -208,6 +211,7 @@ class NorthdConnections:
         """``lock_timeout`` is the number of seconds for which an unresponsive instance keeps its request."""
         self._machines = machines
         self._lock_timeout = lock_timeout
+        self.silence_timeout = _to_silence_timeout(DEFAULT_PROBE_INTERVAL_MS)
         self._queues: dict[Process, LockQueue] = {}
         self._sessions: dict[SimulatedContainer, tuple[Session, Session]] = {}
         self._active: tuple[Session, float, float] | None = None
@@ -291,8 +295,8 @@ class NorthdConnections:
                     running[container] = self._sessions[container]
                 continue
             nb, sb = running[container] = self._sessions.get(container) or self._open(container, now)
-            nb.update(now)
-            sb.update(now)
+            nb.update(now, self.silence_timeout)
+            sb.update(now, self.silence_timeout)
             is_steady = is_steady and nb.is_usable and sb.is_usable
         self._sessions = running
         self._update_queues(now)
@@ -372,6 +376,8 @@ class Northd:
         machines.on_northd_exit = self._connections.withdraw
         self.is_connected = False
         """Whether the active instance was connected to the leaders of nb and sb at the last poll."""
+        self.probe_interval_ms: int | None = DEFAULT_PROBE_INTERVAL_MS
+        """The option in NB_Global, or None if it is not set."""
         self._sent: dict[str, float] = {}
         self._done: set[str] = set()
         self._source: tuple[Process, int] | None = None
@@ -390,6 +396,12 @@ class Northd:
     def is_active(self, container: SimulatedContainer) -> bool:
         """Return whether the northd of ``container`` reports that it holds the lock."""
         return self._connections.is_active(container)
+
+    def set_probe_interval(self, milliseconds: int | None) -> None:
+        """Change the probe interval of every instance. None selects the default."""
+        self.probe_interval_ms = milliseconds
+        interval = DEFAULT_PROBE_INTERVAL_MS if milliseconds is None else milliseconds
+        self._connections.silence_timeout = _to_silence_timeout(interval)
 
     def drop_clients(self, server: Process) -> None:
         """Run ``ovsdb-server/reconnect`` on ``server``."""

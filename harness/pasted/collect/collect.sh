@@ -517,7 +517,7 @@ collect() { # Print the body of the cluster file.
     ovnswap/temporary-min-ready-seconds ovnswap/previous-progress-deadline-seconds
     ovnswap/previous-min-ready-seconds ovnswap/previous-replicas progressDeadlineSeconds readinessProbe podAntiAffinity
     livenessProbe startupProbe initialDelaySeconds periodSeconds failureThreshold
-    ovnswap/previous-election-timer-nb ovnswap/previous-election-timer-sb
+    ovnswap/previous-election-timer-nb ovnswap/previous-election-timer-sb ovnswap/previous-northd-probe-interval
     ports hostPort ownerReferences controller deletionTimestamp subPath subPathExpr" \
     -n "$namespace" "$kinds")
   printf '%s\n' "$workloads"

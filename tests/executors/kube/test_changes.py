@@ -67,6 +67,8 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "compact_log": (Database.NB, "n1"),
     "set_election_timer": (Database.NB, "n1", 10_000),
     "save_election_timer": (Database.NB, 5000),
+    "set_northd_probe": ("n1", 30_000),
+    "save_northd_probe": (5000,),
     "label_node": ("n1", "kube-ovn/role", None),
     "annotate_pod": ("ovn-central-1", "x", "y"),
     "scale": ("ovn-central", 2),

@@ -10,7 +10,7 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from harness.cluster import CENTRAL, DATABASES, Database, health, northd
+from harness.cluster import CENTRAL, DATABASES, Database, costs, health, northd
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.sizes import DatabaseSizes
@@ -107,7 +107,7 @@ def test_printed_commands_set_probe_interval_of_northd(lab, monkeypatch):
     def read_interval():
         return northd.parse_probe_interval(run_printed(lab, f"kubectl ko nbctl get {northd.PROBE_INTERVAL_OPTION}"))
 
-    for module in (size, executor):
+    for module in (size, costs, executor):
         monkeypatch.setattr(module, "database_sizes", lambda _view: DatabaseSizes(10, 400))
     (finding,) = read_checks(lab, "northd-probe-too-short", "status")
     run_printed(lab, *finding["commands"])

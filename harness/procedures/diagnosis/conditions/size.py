@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, installers, northd, saved_fields
 from harness.cluster.costs import (
-    cluster_costs,
+    expected_download_seconds,
     expected_pause,
     expected_start_seconds,
     next_timer_ms,
     peak_memory_mib,
     saved_timer_ms,
+    suggested_probe_ms,
     suggested_timer_ms,
 )
 from harness.cluster.liveness_probe import get_default_probe
@@ -27,8 +28,6 @@ START_MARGIN = 2
 """The time that the liveness probe must allow, as a multiple of the expected start. Other hardware can be that slow."""
 SUGGESTED_PROBE_MS = 180_000
 """The probe interval that Kube-OVN uses for the servers, and that v1.12.0 used for ovn-northd."""
-MIN_PROBE_MS = 1000
-"""The shortest probe interval that OVS uses. It rounds lower values up, except for 0, which disables the probe."""
 
 
 @condition("election-timer-too-short", blocks_plans=False)
@@ -156,22 +155,19 @@ def _patch_container(view: ClusterView, fields: Mapping[str, object]) -> tuple[s
 def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if ovn-northd is expected to disconnect before the leader has replied to its initial download."""
     sizes, leader = database_sizes(view), view.leader(Database.NB)
-    if sizes is None or leader is None or view.northd_probe_ms == 0:
+    if sizes is None or leader is None or (suggested_ms := suggested_probe_ms(view)) is None:
         return
-    interval_ms = max(view.northd_probe_ms or northd.DEFAULT_PROBE_INTERVAL_MS, MIN_PROBE_MS)
+    interval_ms, seconds = northd.get_probe_interval(view), expected_download_seconds(view)
     database = max(DATABASES, key=sizes.of)
-    seconds = cluster_costs(view).download * sizes.of(database)
-    # A client sends a probe after one interval, and disconnects after another (lib/reconnect.c).
-    if seconds * 1000 <= 2 * interval_ms:
-        return
-    target_ms = max(SUGGESTED_PROBE_MS, round(seconds) * 2000)
+    target_ms = max(SUGGESTED_PROBE_MS, suggested_ms)
     basis = " if its probe interval has the default value" if view.northd_probe_ms is None else ""
     command = f"ovn-nbctl --no-leader-only set {northd.PROBE_INTERVAL_OPTION}={target_ms}"
     helm_advice = installers.describe_helm_value(installers.NORTHD_PROBE_INTERVAL_VALUE, target_ms)
     yield Observation(
         f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to need {seconds:.1f} s to "
         f"reply to a new ovn-northd, which disconnects after {2 * interval_ms / 1000:g} s{basis}",
-        "after a pod restart, ovn-northd can retry forever and keep the leader busy, so that changes do not reach sb",
+        "after a pod restart, ovn-northd can retry forever and keep the leader busy, so that changes do not reach sb; "
+        "ovnswap apply raises the interval temporarily, but plan.sh does not",
         f"raise the probe interval in nb, which restarts nothing; also set OVN_NORTHD_PROBE_INTERVAL to {target_ms} "
         f"in your manifests, or a restart of the whole cluster reverts it. With Helm, {helm_advice}",
         commands=(advice_commands.in_pod(view, leader[0], command),),
