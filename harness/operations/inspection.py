@@ -85,11 +85,16 @@ def find_started_unready_pods(view: ClusterView) -> list[Pod]:
 
 
 def add_evidence(
-    executor: KubernetesExecutor, view: ClusterView, *, has_started: bool = False, accepted: tuple[Acceptance, ...] = ()
+    executor: KubernetesExecutor,
+    view: ClusterView,
+    *,
+    has_started: bool = False,
+    accepted: tuple[Acceptance, ...] = (),
+    queries_northd: bool = True,
 ) -> ClusterView:
     """Return ``view`` with the abnormal messages of its ovn-central pods, their certificates and client ports.
 
-    The result also has the status of ovn-northd.
+    With ``queries_northd``, the result also has the status of ovn-northd.
 
     If ``has_started`` is set, errors count as warnings. The fault that stopped a run has usually left errors in the
     logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb or an inactive
@@ -114,7 +119,7 @@ def add_evidence(
         for output in outputs
     )
     return replace(
-        view if has_started else await_northd_report(executor, view),
+        await_northd_report(executor, view) if queries_northd and not has_started else view,
         accepted=accepted,
         controller_lease=_read_controller_lease(executor) if find_suspected_hang(view) else None,
         symptoms=view.symptoms if has_started else (*view.symptoms, *_query_ports(executor, view)),

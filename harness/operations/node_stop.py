@@ -85,7 +85,7 @@ def check_cluster_stop(executor: KubernetesExecutor, request: StopRequest) -> li
     if lock.verdict != OK:
         return [lock]
     if request.is_quick:
-        view = add_evidence(executor, view, accepted=request.accepted)
+        view = add_evidence(executor, view, accepted=request.accepted, queries_northd=False)
         return [lock, *check_stop_quickly(view, resolve_nodes(view, request.names), accept_stall=request.accept_stall)]
     verify_files = partial(_verify_files, executor, request.accepted)
     checks = check_live_stop(executor, request.names, verify_files, accept_stall=request.accept_stall)

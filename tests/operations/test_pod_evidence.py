@@ -44,7 +44,7 @@ def read_evidence(
     executor = SimpleNamespace(api=None, installation=installation, start_time=1.7e9)
     executor.query_ports = lambda *_: Reply(0, '[{"rows":[{}]}]')  # nb is not empty.
     executor.probe_client_ports = lambda _nodes: ()
-    return [check.id for check in findings(add_evidence(executor, view))], calls
+    return [check.id for check in findings(add_evidence(executor, view, queries_northd=False))], calls
 
 
 @pytest.mark.parametrize(("failures", "expected", "execs"), [(0, [], 3), (1, [], 6), (2, ["logs-not-read"] * 3, 6)])
