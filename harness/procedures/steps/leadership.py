@@ -75,8 +75,11 @@ chooses the same one, so the attempts must end.
 _MAX_OPTIONAL_TRANSFERS = 4
 """The number of transfers after which a leader may stay on a member that is only likely to cause a stall."""
 
-_MAX_BOOTSTRAP_TRANSFERS = 12
-"""The number of transfers after which a leader may stay on a pod that could bootstrap a second cluster."""
+_MAX_BOOTSTRAP_TRANSFERS = 7
+"""The maximum number of transfers off a pod that could bootstrap a second cluster, before one member stops.
+
+Each can return the leadership to the member that stops, so this is less than half of :data:`_MAX_TRANSFERS`.
+"""
 
 _NORTHD_RECONNECT_TIME = 3.5
 """The seconds between two transfers of a database. An ovn-northd that has not reconnected doubles its back-off."""
@@ -161,6 +164,7 @@ def transfer_leadership_away(
     alternating = cycle(isolated_hosts)  # Alternate, because the same server could regain leadership repeatedly.
     deadline = executor.now() + timeout
     next_transfer_at = dict.fromkeys(DATABASES, executor.now())
+    exposed_terms: set[tuple[Database, int]] = set()
     for attempt in range(_MAX_TRANSFERS):
         if (view := _await_leaders(executor, deadline - executor.now())) is None:
             return
@@ -169,7 +173,7 @@ def transfer_leadership_away(
         avoided = _find_avoided_hosts(view, (node, *tied_nodes)) if attempt < _MAX_OPTIONAL_TRANSFERS else set()
         if are_leaders_split(leaders.values(), isolated_hosts):
             avoided.add(next(alternating))
-        exposed = _find_exposed(view, stopping | avoided, attempt)
+        exposed = _select_exposed(view, stopping | avoided, exposed_terms)
         # An exposed leader moves first, so that it does not stay exposed during the transfers of the other database.
         database = exposed or _select_transfer(view, stopping, avoided)
         if database is None:
@@ -190,11 +194,19 @@ def transfer_leadership_away(
     _leave_node(executor, node, tied_nodes, is_required=is_required)
 
 
-def _find_exposed(view: ClusterView, unsuitable: Collection[str], attempt: int) -> Database | None:
-    """Return a database whose leader should leave a pod that could bootstrap a second cluster, or None."""
-    if attempt >= _MAX_BOOTSTRAP_TRANSFERS:
-        return None
-    return next(iter(bootstrap_risk.find_exposed_leaders(view, unsuitable)), None)
+def _select_exposed(
+    view: ClusterView, unsuitable: Collection[str], tried: set[tuple[Database, int]]
+) -> Database | None:
+    """Return a database whose leader should leave a pod that could bootstrap a second cluster, or None.
+
+    ``tried`` collects the terms of the earlier results. A transfer that has started no new term is not repeated.
+    """
+    for database in bootstrap_risk.find_exposed_leaders(view, unsuitable):
+        leader = view.leader(database)
+        if leader is not None and (database, leader[1].term) not in tried and len(tried) < _MAX_BOOTSTRAP_TRANSFERS:
+            tried.add((database, leader[1].term))
+            return database
+    return None
 
 
 def _leave_node(executor: Executor, node: str, tied_nodes: Collection[str], *, is_required: bool) -> None:
