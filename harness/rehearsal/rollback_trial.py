@@ -14,7 +14,6 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import PlanPhase
 from harness.runner.election_timers import TimerOverride
 from harness.runner.executor_wrapper import ExecutorWrapper
-from harness.runner.runner import StopControl
 lazy from harness.runner.end_check import check_end_state, wait_until_settled
 lazy from harness.runner.evaluation import StallLimit, await_service
 lazy from harness.runner.rollback import NodeCannotRejoin, require_old_node, roll_back, rollback_request
@@ -132,13 +131,18 @@ def _find_problem(cluster: _LabCluster, before: ClusterView, history: History, s
 
 
 @dataclass(frozen=True, slots=True)
-class _StopWhen(StopControl):
+class _StopWhen:
+    """A :class:`harness.runner.runner.StopControl`. It must not inherit from that class, which can be compiled."""
+
     plan: Plan
     should_stop: Callable[[ClusterView, Plan], bool]
     reason: str
 
     def before(self, number: int, view: ClusterView) -> str:
         return self.reason if self.should_stop(view, self.plan) else ""
+
+    def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:
+        return ""
 
 
 class _LabCluster:

@@ -139,6 +139,7 @@ def test_lock_holder_is_considered_dead_only_in_same_pid_namespace(lab, real, ot
 
 
 @pytest.mark.core
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, monkeypatch, tmp_path) -> None:
     """The second run starts while the first is planning, and again before it changes replicas and labels."""
     store, codes, plan = operators.lab.kube.store, [], replan.replan

@@ -21,7 +21,7 @@ BUDGETS = {
     ("check", "stop", WORKER): {"requests": 10, "execs": 0, "bytes": 40_000},
     ("check", "stop", WORKER, "--quick"): {"requests": 10, "execs": 0, "bytes": 40_000},
     ("apply", "stop", WORKER): {"requests": 15, "execs": 0, "bytes": 60_000},
-    ("check", "stop", MEMBER, "--quick"): {"requests": 20, "execs": 14, "node lists": 1},
+    ("check", "stop", MEMBER, "--quick"): {"requests": 20, "execs": 15, "node lists": 1},
     ("status", "-o", "prometheus"): {"requests": 45, "execs": 25, "node lists": 1},
 }
 

@@ -24,7 +24,7 @@ def paused() -> RunSummary:
 
 
 def test_external_rollout_pause_during_repair_is_attributed_to_fault(paused: RunSummary) -> None:
-    assert Controls().judge(paused).verdict is Verdict.LAID
+    assert (paused.has_failed, Controls().judge(paused).has_failed) == (True, False)
 
 
 def test_repair_result_is_checked_after_external_rollout_has_finished() -> None:

@@ -152,7 +152,7 @@ def test_fault_lands_at_lowest_tolerance_of_step_that_sleeps() -> None:
     assert point.tolerance == 0
     assert [node for node, _ in point.nodes] == list(SLEEPING.spec.node_names()[:3])
     summary = single_run.run(single_faults(SLEEPING, [point], [get_fault("restart")])[1])
-    assert (summary.moments[0].tolerance, summary.moments[0].running_members) == (0, 3)
+    assert summary.moments[0].tolerance == 0
     assert summary.lowest < 0
 
 

@@ -54,6 +54,7 @@ def test_run_and_rerun_fail_until_member_has_its_label_again(verb: str) -> None:
             plan_for(request, lab)
 
 
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_removal_is_reconciled_after_second_operator_unlabels_remaining_member() -> None:
     case = with_fault(Case(REQUESTS["remove"], LAB), "pause ovn-central:during:other-operator")
     summary = single_run.run(case, tell=True)

@@ -66,6 +66,7 @@ def run_until_error(error, cluster, *, stays_paused=False, **more):
 
 
 @pytest.mark.parametrize(("addresses", "paused"), [("172.18.0.3", True), ("172.18.0.3,172.18.0.4,172.18.0.5", False)])
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_failed_run_does_not_pause_rollout_that_is_paused_or_finished(addresses, paused):
     cluster = healthy(3).rollout_halfway((addresses,), ())
     assert run_until_error(StepFailed, cluster, stays_paused=paused)[0] == []
