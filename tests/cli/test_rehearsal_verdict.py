@@ -48,7 +48,6 @@ def workers(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FakeWor
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(worker_pool, "run", workers.run)
     monkeypatch.setattr(campaign, "_check_determinism", lambda *_: determinism.DeterminismCheck())
-    monkeypatch.setattr(campaign, "_compare_with_idle_cluster", lambda *_: None)
     with use_default_faults(("crash", "operator-dies")):
         yield workers
 

@@ -21,6 +21,7 @@ from harness.rehearsal import determinism, receipt, worker_pool
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
+from tests.support import step_lookup
 from tests.support.cli import WITH_DEFAULT_SIGNALS, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.paths import ROOT
@@ -42,14 +43,16 @@ def test_rehearse_passes_with_selected_faults_and_run_limit() -> None:
     assert data["singleFaults"] > 100
 
 
-FAILING_REHEARSAL = (*REMOVE, "--faults", "wipe", "--runs", "3", "--jobs", "1", "-v")
-FAILING_REHEARSAL += ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
+REPLACE_ONLY_MEMBER = ("replace", FIRST, "--with", f"{FIRST}2", "--members", "1", "--spares", "1", "--accept-stall")
+REPLACE_ONLY_MEMBER += ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
+FAILING_REHEARSAL = ("rehearse", *REPLACE_ONLY_MEMBER, "--faults", "operator-dies", "--runs", "3", "--jobs", "1", "-v")
 
 
 @pytest.fixture(scope="module")
 def failing_report() -> str:
-    """Return the report of a rehearsal that wipes a member while a rollout has stopped another member."""
-    planned_faults = (PlannedFault.parse("11:during:wipe@kube-ovn-control-plane2"),)
+    """Return the report of a rehearsal whose run is killed between the two kicks of a database with two members."""
+    _, fault = step_lookup.at("from sb:before:operator-dies", *REPLACE_ONLY_MEMBER)
+    planned_faults = (PlannedFault.parse(fault),)
     with mock.patch.object(
         single_faults, "single_faults", lambda case, *_: [replace(case, planned_faults=planned_faults)]
     ):
@@ -75,12 +78,13 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     # Only a single run also logs the stalls and the pod restarts.
     added = [event for event in events if re.search(r" s  (Kubernetes|[ns]b: (writes|last write)) ", event)]
     assert added
-    assert [*(event for event in events if event not in added), outcome] == trace
+    shared = (event.removesuffix(" (elected since the previous poll)") for event in events if event not in added)
+    assert [*shared, outcome] == trace
     assert stalls.split()[0] == "stalls:"
     assert switch_restarts.split()[0] == "ovs-ovn:"
     assert explanation
     assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())
-    assert any(catalogue.get_fault("wipe").description in event for event in trace)
+    assert any(catalogue.get_fault("operator-dies").description in event for event in trace)
 
 
 def failure_traces(text: str) -> list[tuple[list[str], str]]:

@@ -121,6 +121,7 @@ def test_lock_follows_leader_only_if_active_northd_does_not_list_it(lab):
 
 
 @pytest.mark.parametrize("databases", [[Database.NB], [Database.NB, Database.SB]], ids=["nb", "both"])
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_handover_takes_lock_from_kicked_member(lab, databases):
     (holder,) = find_nodes(lab, "active")
     for database in Database:

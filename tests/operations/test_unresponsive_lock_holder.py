@@ -76,6 +76,7 @@ def is_stuck(lab):
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.PAUSE])
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_run_frees_lock_of_unresponsive_holder(lab, reconnects, kind):
     notes, stall = replace_with_fault(lab, Fault(kind, (THIRD,)))
     assert stall <= 25

@@ -8,7 +8,7 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness import executors
-from harness.cluster import CENTRAL, Database, health, nb_leader
+from harness.cluster import CENTRAL, Database, bootstrap_risk, health, nb_leader
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.errors import ExitCode
@@ -42,6 +42,7 @@ def hang(operators: Operators, change: tuple[str, ...], seconds: float = 60.0) -
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(nb_leader, "is_required_at_start", lambda _view: False)
         patch.setattr(nb_leader, "_leader_that_causes_backoff", lambda _view, _database: None)
+        patch.setattr(bootstrap_risk, "find_exposed_leaders", lambda *_: [])
         patch.setattr(RollNextPod, "deadline", seconds)
         result = operators.type("apply", *change, "--yes")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output

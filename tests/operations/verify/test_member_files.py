@@ -14,6 +14,7 @@ from harness.errors import ExitCode
 from harness.executors.kube import pod_exec
 from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
+from harness.runner.bootstrap_snapshots import compact_bootstrap_snapshots
 from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.operations.operators import Operators
@@ -114,6 +115,7 @@ def test_verify_passes_after_printed_commands_if_quorum_needs_damaged_member(sta
 
 def test_apply_does_not_vouch_for_files_that_were_damaged_after_last_restart(start):
     operators, damaged = start(), []
+    compact_bootstrap_snapshots(operators.lab, operators.lab.view())  # A later compaction would rewrite the file.
     operators.before("set_aside", lambda: damaged or damaged.extend(damage_files(operators.lab)))
     result = operators.type("apply", "replace", C, "--with", D, *APPLY)
     assert (result.exit_code, len(damaged)) == (ExitCode.OK, 1), result.output

@@ -44,6 +44,8 @@ def _exec_output(lab: LabExecutor, node: str, command: list[str]) -> str:
         return ""
     if tuple(command) == CHECKSUM_COMMAND:
         return format_checksums(find_checksums(lab.view().central_pod(node).release))
+    if any("ovn-northd" in word and "appctl" in word for word in command):
+        return lab.control_northd(node, "status").text
     if "--version" in command:
         return f"ovsdb-server (Open vSwitch) {lab.view().versions.ovs}.0\n"
     if "get-db-storage-status" in command[2]:
