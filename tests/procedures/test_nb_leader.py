@@ -227,7 +227,7 @@ def test_replacement_does_not_fail_if_follower_disk_fills_up_before_kick() -> No
 
 @pytest.mark.slow
 def test_unsafe_run_after_wipe_of_first_member_is_attributed_to_fault() -> None:
-    summary = single_run.run(replacement_with(f"10:before:wipe@{LEADER}"))
+    summary = single_run.run(replacement_with(f"1:before:wipe@{LEADER}"))
     assert summary.verdict is Verdict.UNSAFE
     assert Controls().judge(summary).verdict is Verdict.LAID
 

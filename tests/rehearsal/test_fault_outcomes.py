@@ -55,6 +55,7 @@ def test_summary_reports_whether_run_ended_without_quorum(members: int, ends_wit
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("case", "step"), [(REPLACE, "roll pod 3"), (ADD, "roll pod 3")], ids=["replace", "add"])
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_change_stops_if_disk_fills_while_last_restarted_member_catches_up(case: Case, step: str) -> None:
     run = single_run.run(step_lookup.with_fault(case, f"{step}:during:disk-full@{THIRD}"))
     assert run.verdict is Verdict.REFUSED

@@ -212,6 +212,7 @@ def test_compaction_rewrites_damaged_files_of_two_members(environment: CliEnviro
         assert_replacement_succeeds(environment)
 
 
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_transfer_lets_northd_reach_both_leaders(environment: CliEnvironment) -> None:
     """The new member's pod does not list the old member, and the other pods do not list the new member."""
     lab = environment.lab

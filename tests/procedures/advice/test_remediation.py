@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ci.pinned import V1_13_OVS_3_1, V1_17_6
+from ci.pinned import V1_13_OVS_3_1
 from ci.searches.state import SearchCase
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
@@ -61,7 +61,8 @@ def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> N
 )
 def test_following_advice_fixes_node_whose_disk_reverts_to_state_before_recovery(fault: str, names: str) -> None:
     wiped = tuple(("wipe", f"kube-ovn-control-plane{number}") for number in (2, 3))
-    spec = ClusterSpec(spares=0, begin=wiped, versions=V1_17_6)
+    # The leader checker of later releases kicks the stale member by itself.
+    spec = ClusterSpec(spares=0, begin=wiped, versions=V1_13_OVS_3_1)
     case = with_fault(Case(PlanRequest("guarded", "recover", ""), spec), fault)
     tape = case.tape()
     with closing(open_lab(case, tape=tape)) as lab:

@@ -16,6 +16,7 @@ A, B, C, D, E = ClusterSpec(members=5, versions=V1_17_6).node_names()
 
 
 @pytest.mark.parametrize("failure", stored_cases("reverted-replacements"))
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_advice_restores_replacements_if_old_node_rejoined_one_database(
     failure: KnownFailure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,6 +40,7 @@ def test_following_advice_corrects_wrong_value(search) -> None:
 def capture():
     """Return a function that captures the output of commands in a healthy cluster."""
     with closing(Lab(ClusterSpec(members=3, spares=1, versions=V1_17_6), Tape(seed=1))) as lab:
+        lab.sleep(30)  # The plugin needs the leader labels.
         yield lambda *commands: "".join(f"$ {command}\n{run_command(lab, command).out}" for command in commands)
 
 

@@ -28,6 +28,7 @@ from harness.procedures.steps import Remove, RemoveStale, RollNextPod, Step
 from harness.procedures.steps.nodes import add_file_damage
 from harness.procedures.steps.transfer import postpone_slow_transfers, request_transfer
 from harness.runner import Runner
+from harness.runner.bootstrap_snapshots import compact_bootstrap_snapshots
 from harness.tape import Tape
 from tests.support.cli import error_of
 from tests.support.messages import mentions
@@ -271,6 +272,7 @@ def test_apply_reports_file_that_was_damaged_after_old_member_stopped(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     operators = Operators(lab, tmp_path, monkeypatch)
+    compact_bootstrap_snapshots(lab, lab.view())  # A later compaction would rewrite the file.
     operators.before("kick", lambda: lab.inject(Fault(FaultKind.SB_DAMAGED, (C,))))
     result = operators.type("apply", "remove", OLD, *REPLACE[-2:])
     assert result.exit_code == ExitCode.OK, result.output
