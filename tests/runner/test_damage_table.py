@@ -337,6 +337,7 @@ def assert_fails_for(route: str, damage: str, reasons: Sequence[str]) -> None:
 
 
 @pytest.mark.parametrize(("route", "damage"), DAMAGE_CELLS)
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_route_fails_damage(route: str, damage: str, folder: Path) -> None:
     assert_fails_for(route, damage, ROUTES[route](Case(damage, is_harmful=True, folder=folder)))
 

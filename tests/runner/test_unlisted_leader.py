@@ -83,6 +83,7 @@ def test_log_records_only_periods_without_listed_leader() -> None:
         (PlanRequest("guarded", "add", NEW), "14:before:helm"),  # The new node is elected after the step has failed.
     ],
 )
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault: str, monkeypatch) -> None:
     monkeypatch.setattr(ResumedRolloutGuard, "check", lambda *_: None)  # That guard would stop the run first.
     spec = ClusterSpec(members=3, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5.4"))
