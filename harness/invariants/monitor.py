@@ -87,7 +87,7 @@ class Monitor:
     def act(self, act: OperatorAction) -> None:
         """Pass a change to the properties before it is applied to the cluster."""
         self.context.at = act.at
-        if act.is_own and act.what not in ("move_leadership", "pause"):  # These two start no rollout.
+        if act.is_own and act.what not in ("move_leadership", "compact_log", "pause"):  # These start no rollout.
             self.context.is_rollout_foreign = False
         for hook in self._action_hooks:
             hook(act)

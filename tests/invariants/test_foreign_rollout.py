@@ -29,12 +29,13 @@ HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
     ("actor", "action", "method", "is_exempt"),
     [
         (OPERATOR, ("move_leadership", (Database.NB, FIRST)), StopMethod.CONTROLLER, True),
+        (OPERATOR, ("compact_log", (Database.NB, FIRST)), StopMethod.CONTROLLER, True),
         (OPERATOR, ("pause", (CENTRAL,)), StopMethod.CONTROLLER, True),
         (AUTOMATION, ("resume", (CENTRAL,)), StopMethod.CONTROLLER, True),
         (OPERATOR, ("resume", (CENTRAL,)), StopMethod.CONTROLLER, False),
         (AUTOMATION, ("resume", (CENTRAL,)), StopMethod.DIRECT, False),
     ],
-    ids=["transfer", "pause", "other actor", "procedure resumes rollout", "pods are deleted directly"],
+    ids=["transfer", "compaction", "pause", "other actor", "procedure resumes rollout", "pods are deleted directly"],
 )
 def test_late_quorum_loss_is_exempt_only_if_foreign_rollout_stops_servers(
     actor: str, action: tuple[str, tuple[object, ...]], method: StopMethod, is_exempt: bool

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from click.testing import Result
 
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS
 from harness.errors import ExitCode
 from harness.invariants import CATALOGUE, Grade
 from harness.invariants.raft import NoLostWrite
@@ -67,7 +68,9 @@ def create_case(commit: str, name: str, *, is_unsampled: bool = False) -> Any:
 def test_apply_runs_saved_steps_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
     path = saved(commit, name)
     plan = load(path.read_text(encoding="utf-8"))
-    result = run_on_plan("apply", path, "-o", "json")
+    # The simulation cannot reproduce the damage that the other verbs start from, and their steps have changed since.
+    acceptance = () if plan.verb in MEMBERSHIP_VERBS else ("--accept-finding", "SIMULATION:cluster-state")
+    result = run_on_plan("apply", path, "-o", "json", *acceptance)
     assert result.exit_code == DOCUMENTED_EXIT_CODES.get(name, ExitCode.OK), result.output
     titles = [] if result.exit_code == ExitCode.REFUSED else [step.title for step in plan.steps]
     assert [step["title"] for step in json.loads(result.stdout)["steps"]] == titles

@@ -97,7 +97,7 @@ def test_recover_only_compacts_after_unrecorded_run_that_did_not():
             plan_recovery(lab)
 
 
-def test_recover_compacts_members_that_were_added_to_single_survivor(tmp_path, monkeypatch):
+def test_addition_to_single_survivor_replaces_snapshot_that_lists_it_alone(tmp_path, monkeypatch):
     with open_lab((("node-loss", B), ("node-loss", C))) as lab:
         operators = Operators(lab, tmp_path, monkeypatch)
 
@@ -108,9 +108,9 @@ def test_recover_compacts_members_that_were_added_to_single_survivor(tmp_path, m
         apply("recover", "--gone", B, "--gone", C)
         for spare in lab.spec.node_names()[3:]:
             apply("add", spare, "--accept-stall")
-        assert count_snapshot_members(lab) == [1] * 6
-        apply("recover")
-        assert count_snapshot_members(lab) == ALL_MEMBERS
+        assert count_snapshot_members(lab) == [2] * 6
+        with pytest.raises(NothingToDo):
+            plan_recovery(lab)
 
 
 def test_recover_has_nothing_to_do_in_new_installation():

@@ -62,6 +62,7 @@ def test_limit_is_exceeded_if_scale_down_can_delete_failed_member(monkeypatch):
     assert describe_excess(build_case("replace-leader", STOP_AT_SCALE_DOWN)) is not None
 
 
+@pytest.mark.usefixtures("leaders_stay_on_first_member")
 def test_limit_is_exceeded_if_failed_member_keeps_northd_lock(monkeypatch):
     monkeypatch.setattr(northd, "find_pods_of_failed_members", lambda _view: [])
     assert describe_excess(build_case("add", FULL_DISK_OF_LOCK_HOLDER)) is not None

@@ -233,7 +233,7 @@ def test_mutant_is_not_equivalent_if_confirmation_run_detects_it() -> None:
     default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     remove = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("Remove(sb"))
     claim = MutantResult(f"unawaited {remove}", EQUIVALENT, "a false claim", 0, default_cluster.case)
-    assert runs.confirm_equivalence(((default_cluster,), claim)).outcome == RUN
+    assert runs.confirm_equivalence(((default_cluster,), claim)).killed
 
 
 @pytest.mark.sampled("searches", 6)
