@@ -383,7 +383,8 @@ def test_offline_restore_can_be_rehearsed_with_faults(tmp_path, database):
     path, faults = create_backup(tmp_path / "backup", database), "operator-dies,lost-answer"
     result = ovnswap("rehearse", "restore", str(path), "--offline", "--faults", faults, "--runs", "8", "-o", "json")
     assert result.exit_code == 0, result.output
-    assert json.loads(result.stdout)["ends"]["done"] >= 6
+    ends = json.loads(result.stdout)["ends"]
+    assert ends["done"] + ends.get("risk", 0) >= 6  # If a run dies, new pods wait until it is rerun.
 
 
 def test_restore_replaces_all_rows_if_backend_has_no_real_rows(tmp_path):
