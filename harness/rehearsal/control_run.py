@@ -84,7 +84,7 @@ class Controls:
             return False
         if not run.has_failed or _is_permanent(run.case):
             return True
-        # A recovery starts without quorum. That must not excuse one that fails after a passing fault.
+        # A recovery starts without quorum. That must not exempt one that fails after a temporary fault.
         return control.damage > self._run_control(replace(create_control_case(run), planned_faults=())).damage
 
     def _is_procedure_at_fault(self, run: RunSummary) -> bool:

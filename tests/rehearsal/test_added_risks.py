@@ -68,7 +68,7 @@ class Shrink(steps.Step):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("planted", "fault", "damage"),
+    ("bug", "fault", "damage"),
     [
         ((Elect(FIRST),), f"crash@{FIRST}", DamageLevel.STALL),
         ((ControlNorthd("pause"), steps.Sleep(1), ControlNorthd("resume")), "operator-dies", DamageLevel.LASTING_STALL),
@@ -77,8 +77,8 @@ class Shrink(steps.Step):
     ],
     ids=["stall", "lasting stall", "lasting quorum loss", "lost rows"],
 )
-def test_planted_bug_is_added_risk_or_failure(planted, fault, damage):
-    plan = Plan("own", "look", None, None, (planted[0], steps.Sleep(15), *planted[1:], steps.Sleep(100)))
+def test_injected_bug_is_added_risk_or_failure(bug, fault, damage):
+    plan = Plan("own", "look", None, None, (bug[0], steps.Sleep(15), *bug[1:], steps.Sleep(100)))
     case = Case(PlanRequest("own", "look", "", given=plan), SPEC, (PlannedFault.parse(f"2:before:{fault}"),), seed=3)
     run = CONTROLS.judge(single_run.run(case))
     assert run.damage is damage

@@ -138,11 +138,11 @@ def test_false_success_after_node_loss_fails():
 
 
 @pytest.mark.parametrize(("initial", "verdict"), [(NO_QUORUM, Verdict.STUCK), (HEALTHY, Verdict.LAID)])
-def test_outage_before_recovery_does_not_excuse_failure_after_passing_fault(initial, verdict):
+def test_outage_before_recovery_does_not_exempt_failure_after_temporary_fault(initial, verdict):
     assert judge(GUARDED, f"crash@{SECOND}", NO_QUORUM, control=NO_QUORUM, initial=initial).verdict is verdict
 
 
-def test_control_run_does_not_excuse_other_violation():
+def test_control_run_does_not_exempt_other_violation():
     worse = UNHEALTHY | {"problems": (STALE_MEMBER, Violation("P9", "a label is left"))}
     assert judge(TEAM, "foreign-pause", worse, control=UNHEALTHY, guarded=UNHEALTHY).has_failed
 
@@ -157,7 +157,7 @@ def test_control_run_does_not_excuse_other_violation():
         (Violation("P5", "a file is left at the end"), False),
     ],
 )
-def test_rule_for_own_actions_is_never_excused(violation, has_failed):
+def test_rule_for_own_actions_is_never_exempt(violation, has_failed):
     result = LOST_ROWS | {"problems": (*LOST_ROWS["problems"], violation)}
     assert judge(GUARDED, f"wipe@{SECOND}", result, control=LOST_ROWS).has_failed is has_failed
 

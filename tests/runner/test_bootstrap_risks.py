@@ -67,7 +67,7 @@ def test_change_moves_leader_off_first_member_before_its_first_restart(versions)
 
 
 @pytest.mark.slow
-def test_damaged_file_of_founder_loses_no_rows_after_cluster_has_grown_from_one_member():
+def test_damaged_file_of_first_member_loses_no_rows_after_cluster_has_grown_from_one_member():
     with closing(create_cluster("sim", ClusterSpec(members=1, spares=2, versions=V1_16_2))) as lab:
         for node in (SECOND, THIRD):
             lab.sleep(30)

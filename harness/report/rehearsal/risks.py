@@ -29,7 +29,7 @@ _LASTING_COSTS = {
 
 
 class Risk(NamedTuple):
-    """What must happen, what it costs, and what follows. ``is_added`` means that the change makes the damage worse."""
+    """The cause, cost and outlook of one risk. ``is_added`` means that the change makes the damage worse."""
 
     condition: str
     cost: str
