@@ -21,6 +21,7 @@ class FaultDamage:
         needs_repair: Whether an operator must act, which is also true for an unhealthy cluster that serves its clients.
         is_added: Whether the result is worse than that of the control run.
         case: The run in which new pods waited longest, among those with this result. ``wait`` has its seconds.
+        stall: The longest write stall of that run, in seconds.
         points: The injection points at which the fault has this result.
     """
 
@@ -30,6 +31,7 @@ class FaultDamage:
     case: Case
     control: ControlResult | None
     wait: float
+    stall: float
     seconds_without_quorum: float
     needs_rerun: bool
     runs: int = 1
@@ -45,6 +47,7 @@ class FaultDamage:
             case=run.case,
             control=run.control,
             wait=max(run.new_pod_wait, *run.stalls),
+            stall=max(run.stalls),
             seconds_without_quorum=run.without,
             needs_rerun=run.damage is DamageLevel.LASTING_STALL and run.stalls_until_rerun,
             points={(fault.step, fault.position) for fault in run.case.planned_faults},

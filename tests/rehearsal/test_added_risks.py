@@ -1,6 +1,7 @@
 """Simulated runs whose fault does more damage than without the change are never exempt."""
 
 import json
+import re
 from dataclasses import dataclass, replace
 
 import pytest
@@ -147,3 +148,12 @@ def test_window_counts_each_instant_once_until_next_injection_point():
     }
     assert measure_window([(2, Position.BEFORE), (2, Position.DURING)], times) == 30.0
     assert measure_window([(1, Position.BEFORE), (3, Position.BEFORE)], times) == 4.0
+
+
+@pytest.mark.slow
+def test_decision_names_steps_of_added_risk_and_separates_wait_from_write_stall():
+    def describe(*arguments):
+        return " ".join(ovnswap("rehearse", *arguments, "--faults", "node-loss", "--jobs", "1").stdout.split())
+
+    assert re.search(r"of the change \(steps? \d", describe("remove", THIRD, "--runs", "8"))
+    assert re.search(r"New pods wait 8\d\d s, although writes resume in \d\d? s", describe("add", SPARE, "--runs", "8"))

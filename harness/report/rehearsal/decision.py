@@ -14,6 +14,7 @@ from harness.rehearsal.receipt import FIRST_ROUND, PASSED
 from harness.rehearsal.rollback import is_rollback_in_file
 from harness.report.plan_changes import Change, list_changes
 from harness.report.plan_impact import describe_manual_steps
+from harness.report.plan_text import format_ranges
 from harness.report.rehearsal.baseline import Baseline
 from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
 from harness.report.rehearsal.cluster_warnings import describe_cluster_warnings
@@ -185,11 +186,14 @@ def _list_rollback_facts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[s
     plan = baseline.plan
     yield from describe_rollback(rehearsal, baseline)
     if plan.has_rollback:
+        yield "To undo a completed change, apply the opposite one."
         yield "If quorum is lost, first bring the failed member back, or use `ovnswap plan recover`."
     data_steps = (type(step) for step in plan.steps if type(step) in (FoundCluster, RestoreBackup))
     yield from dict.fromkeys(IRREVERSIBLE_STEPS[kind] for kind in data_steps)
     backups = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, Backup)]
-    if backups:
+    if backups[1:]:
+        yield f"Steps {format_ranges(backups)} take backups."
+    elif backups:
         yield f"Step {backups[0]} takes a backup."
     else:
         yield "The plan has no backup step."

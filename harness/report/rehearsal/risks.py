@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from harness.cluster.pod_network import MAX_RESTART_SECONDS
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.invariants import rate_damage
@@ -15,6 +16,7 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
+from harness.report.plan_text import format_ranges
 from harness.report.rehearsal.text import find_worst_failure
 from harness.util.durations import format_seconds
 from harness.util.phrases import count_noun
@@ -106,6 +108,8 @@ def _describe_cost(result: FaultDamage) -> str:
     if result.needs_repair:
         return "An unhealthy cluster."
     wait = f"New pods wait {format_seconds(result.wait)}."
+    if result.wait - result.stall > MAX_RESTART_SECONDS:  # The page's other figures are write stalls.
+        wait = f"New pods wait {format_seconds(result.wait)}, although writes resume in {format_seconds(result.stall)}."
     if result.seconds_without_quorum and result.case.request.verb != PlanVerb.RECOVER:
         return f"Quorum loss for {format_seconds(result.seconds_without_quorum)}. {wait}"
     return wait
@@ -125,7 +129,8 @@ def _list_consequences(rehearsal: Rehearsal, result: FaultDamage) -> Iterator[st
     elif not result.is_added and result.needs_repair:
         yield "Also possible without the change."
     elif other is not None and other.damage is DamageLevel.LOST_ROWS:
-        yield "On another node, this fault can lose rows even without the change."
+        node = other.case.planned_faults[0].node or "another node"
+        yield f"On {node}, this fault can lose rows even without the change."
     elif result.control is not None and not result.needs_repair:
         yield f"Without the change: {format_seconds(max(result.control.new_pod_wait, result.control.stall))}."
 
@@ -134,9 +139,11 @@ def _describe_window(rehearsal: Rehearsal, result: FaultDamage) -> str:
     seconds = measure_window(result.points, rehearsal.point_times)
     bound = "about" if rehearsal.tally.runs == rehearsal.total else "at least"
     length = f"{bound} {format_seconds(seconds)}" if seconds >= 1 else "a moment"
+    numbers = sorted({number for number, _ in result.points})
+    window = f"Possible during {length} of the change ({'steps' if numbers[1:] else 'step'} {format_ranges(numbers)})"
     if any(position is Position.AFTER for _, position in result.points):
-        return f"Possible during {length} of the change, and afterwards."
-    return f"Possible during {length} of the change."
+        return f"{window}, and afterwards."
+    return f"{window}."
 
 
 def _list_exposure_risks(rehearsal: Rehearsal) -> Iterator[Risk]:
