@@ -302,4 +302,4 @@ def test_stall_risk_states_wait_of_new_pods_if_that_exceeds_write_stall() -> Non
     (risk,) = decide(
         (faulty_run("9:before:node-loss@ams-1", stalls=(6.0, 6.0), new_pod_wait=372.0),), exposure=None
     ).risks
-    assert numbers_in(risk.cost) == [372]
+    assert numbers_in(risk.cost) == [372, 6]
