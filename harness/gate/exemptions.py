@@ -1,4 +1,4 @@
-"""Judge the gate's runs. Beyond :mod:`harness.rehearsal.control_run`, two kinds of incomplete change are exempt."""
+"""Evaluate the gate's runs. Beyond :mod:`harness.rehearsal.control_run`, two kinds of incomplete change are exempt."""
 
 from collections.abc import Callable
 from dataclasses import replace

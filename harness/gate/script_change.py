@@ -13,7 +13,7 @@ from harness.runbooks.execution.result import ScriptRun
 
 
 def create_script_controls(run_script: Callable[[Case], ScriptRun]) -> Controls:
-    """Return the judge for a script's runs. ``run_script`` runs a case, and is called only without faults."""
+    """Return the checker of a script's runs. ``run_script`` runs a case, and is called only without faults."""
     find_change = cache(lambda case: _infer_change(run_script(case)))
     return Controls(reference=GuardedReference(lambda case: find_change(replace(case, planned_faults=()))))
 

@@ -36,7 +36,7 @@ _RULES_FOR_ACTIONS = ("P1", "P2", "P3", "P4", "P5", "P11", "P15", "S11")
 
 
 class Controls:
-    """The judge of a procedure's runs. It makes the control runs on demand, in the simulator in this process.
+    """The checker of a procedure's runs. It makes the control runs on demand, in the simulator in this process.
 
     ``run`` runs one control case. Tests can replace it.
     """

@@ -250,7 +250,7 @@ def test_raft_state_lost_to_disk_fault_is_not_reported() -> None:
 
 
 @pytest.mark.parametrize(("damaged", "is_reported"), [(C, False), (B, True)], ids=["same node", "other node"])
-def test_reused_server_id_is_excused_only_on_node_that_lost_its_file(damaged, is_reported) -> None:
+def test_reused_server_id_is_exempt_only_on_node_that_lost_its_file(damaged, is_reported) -> None:
     messages = removed_server_rejoins(RunContext(forgetful_hosts={host_of(address(damaged))})).messages
     assert any(message.startswith("S14:") for message in messages) == is_reported
 

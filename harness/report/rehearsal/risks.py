@@ -108,7 +108,7 @@ def _describe_cost(result: FaultDamage) -> str:
     if result.needs_repair:
         return "An unhealthy cluster."
     wait = f"New pods wait {format_seconds(result.wait)}."
-    if result.wait - result.stall > MAX_RESTART_SECONDS:  # The page's other figures are write stalls.
+    if result.wait - result.stall > MAX_RESTART_SECONDS:  # The page's other times are write stalls.
         wait = f"New pods wait {format_seconds(result.wait)}, although writes resume in {format_seconds(result.stall)}."
     if result.seconds_without_quorum and result.case.request.verb != PlanVerb.RECOVER:
         return f"Quorum loss for {format_seconds(result.seconds_without_quorum)}. {wait}"
